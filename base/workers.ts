@@ -5,12 +5,12 @@ export interface Work<I, O> {
   /** Identifies the function in `cli/server/worker-thread.ts`. */
   readonly name: string
   run(bytes: Buffer, input: I): O
-  /** True if a thread would only delay the job, unless other jobs can run meanwhile. */
-  isCheap(bytes: Buffer, input: I): boolean
+  /** Estimates the work, as the size of an ordinary input that costs as much. */
+  costOf(bytes: Buffer, input: I): number
 }
 
 export interface Workers {
-  /** Work on fewer bytes is cheaper on the calling thread. */
+  /** Work that costs less is cheaper on the calling thread. */
   readonly worthBytes: number
   readonly threadCount?: number
   /**

@@ -12,7 +12,7 @@ const SCRIPT = new URL(`data:text/javascript,${encodeURIComponent(SOURCE)}`)
 const LENGTH = {
   name: 'length',
   run: (bytes: Buffer) => bytes.length,
-  isCheap: (bytes: Buffer) => bytes.length < 100,
+  costOf: (bytes: Buffer, input: string) => (input === 'costly' ? 1e7 : bytes.length),
 }
 const LARGE = 600_000
 
@@ -39,6 +39,11 @@ describe('base/real/thread-pool', () => {
       'a thread works again',
       async () => ((await run(LARGE)) ?? (await run(LARGE))) === LARGE,
     )
+  })
+
+  it('waits for a thread to start if a job is costly, however small it is', async () => {
+    await until('the thread has ended', () => pool.threadCount === 0)
+    assert.equal(await run(5, 'costly'), 5)
   })
 
   it('returns a small job that has no company, because a thread would only delay it', async () => {

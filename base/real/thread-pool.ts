@@ -12,6 +12,7 @@ interface Job {
   readonly name: string
   readonly input: unknown
   done(result?: unknown): void
+  readonly costBytes: number
   /** Fair queueing: a small job passes larger ones, but none waits forever. */
   readonly rank: number
 }
@@ -23,7 +24,11 @@ interface Thread {
 }
 
 const IDLE_MS = 30_000
-/** A thread gets further jobs up to this size, so that it does not wait for the event loop. */
+/** A thread would only delay a job that costs less, unless other jobs can run meanwhile. */
+const LONE_BYTES = 128 * 1024
+/** A job that costs less is done sooner than a thread starts. */
+const START_BYTES = 1024 * 1024
+/** A thread gets further jobs up to this cost, so that it does not wait for the event loop. */
 const AHEAD_BYTES = 512 * 1024
 /** Under a memory limit, there is one thread for this much of it. */
 const MEMORY_PER_THREAD_BYTES = 256 * 1024 * 1024
@@ -59,16 +64,18 @@ export class ThreadPool implements Workers {
   }
 
   run<I, O>(work: Work<I, O>, source: Buffer, input: I, done: (result?: O) => void): void {
-    const rank = this.#startedRank + source.length
+    const costBytes = work.costOf(source, input)
+    const rank = this.#startedRank + costBytes
     const at = this.#queue.findLastIndex((job) => job.rank <= rank) + 1
-    const job = { source, name: work.name, input, done, rank }
+    const job = { source, name: work.name, input, done, costBytes, rank }
     const isIdle = this.#queue.length === 0 && [...this.#threads].every((one) => !one.jobs.length)
-    const isLone = isIdle && work.isCheap(source, input)
+    const isLone = isIdle && costBytes < LONE_BYTES
     if (!isLone && this.#threads.size === 0) {
-      // The first request is served sooner than a thread starts.
-      setImmediate(() => done())
       this.#start()
-      return
+      if (costBytes < START_BYTES || this.#threads.size === 0) {
+        setImmediate(() => done())
+        return
+      }
     }
     this.#queue.splice(at, 0, job)
     if (isLone) setImmediate(() => this.#giveBack(job))
@@ -98,7 +105,7 @@ export class ThreadPool implements Workers {
   /** Prefers the older threads, so that the others can end. */
   #choose(): Thread | undefined {
     const usable = [...this.#threads].slice(0, this.#countMax())
-    const loads = usable.map(({ jobs }) => jobs.reduce((sum, job) => sum + job.source.length, 0))
+    const loads = usable.map(({ jobs }) => jobs.reduce((sum, job) => sum + job.costBytes, 0))
     const least = Math.min(...loads)
     if (least > 0) this.#start()
     return least < AHEAD_BYTES ? usable[loads.indexOf(least)] : undefined

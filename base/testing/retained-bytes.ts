@@ -25,3 +25,14 @@ export async function retainedBytes(fill: () => void | Promise<void>): Promise<n
   await fill()
   return usedBytes() - before
 }
+
+/** Returns a function that tells whether the garbage collector can free the object. */
+export function collectionOf(object: object): () => Promise<boolean> {
+  const reference = new WeakRef(object)
+  return async () => {
+    // A weak reference keeps its object until the end of the present job.
+    await new Promise(setImmediate)
+    usedBytes()
+    return reference.deref() === undefined
+  }
+}

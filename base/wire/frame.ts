@@ -61,6 +61,14 @@ export class FrameHeader {
     this.position = reader.position
   }
 
+  /** Positions `reader` on the message that follows the header. Throws `WireError`. */
+  openBody(reader: Reader, buffer: Buffer, end: number, isFlexible: boolean): void {
+    if (isFlexible) this.skipTags(buffer, end)
+    reader.buffer = buffer
+    reader.position = this.position
+    reader.end = end
+  }
+
   /** Decodes the client ID. Throws `WireError` if it is not valid UTF-8. */
   clientId(buffer: Buffer): string | null {
     if (this.clientIdStart < 0) return null

@@ -1,13 +1,23 @@
 /** The handler and required ACLs of ApiVersions. */
 import { INVALID_REQUEST, NONE } from '../../base/wire/errors.ts'
 import { apiVersions as schema } from '../../base/wire/messages/18-api-versions.ts'
-import { defineApi } from './define.ts'
+import type { Infer } from '../../base/wire/schema.ts'
+import { defineApi, type RequestContext } from './define.ts'
+
+type Request = Infer<typeof schema.request>
 
 /** The valid form of a client's software name and version (KIP-511). */
 const SOFTWARE = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/
+/** Longer names are valid, but are not shown in metrics and logs. */
+const SOFTWARE_CHARACTERS_MAX = 100
 
-function isSoftware(text: string): boolean {
-  return SOFTWARE.test(text)
+const isSoftware = (text: string): boolean => SOFTWARE.test(text)
+
+/** Returns the software that an ApiVersions request names, if it can be shown. */
+export function softwareOf(request: unknown): RequestContext['software'] {
+  const { clientSoftwareName: name, clientSoftwareVersion: version } = request as Request
+  const isShown = (text: string) => text.length <= SOFTWARE_CHARACTERS_MAX && isSoftware(text)
+  return isShown(name) && isShown(version) ? { name, version } : undefined
 }
 
 export const apiVersions = defineApi(schema, {

@@ -9,51 +9,26 @@ import { Slices } from '../../base/slices.ts'
 import { UNSUPPORTED_VERSION } from '../../base/wire/errors.ts'
 import { FrameHeader, responseHeaderBytes, writeResponseHeader } from '../../base/wire/frame.ts'
 import { GatheringWriter } from '../../base/wire/writer.ts'
+import { softwareOf } from '../api/18-api-versions.ts'
 import { queueJobs } from '../api/1000-queue-jobs.ts'
 import { describeBackups } from '../api/1001-describe-backups.ts'
 import { startBackupJob } from '../api/1002-start-backup-job.ts'
 import { describeMirror } from '../api/1003-describe-mirror.ts'
 import { alterMirror } from '../api/1004-alter-mirror.ts'
-import type { Api, FetchQuota, HandlerContext, RequestConnection } from '../api/define.ts'
+import type { Api, HandlerContext } from '../api/define.ts'
 import { noteIfOutdated } from '../api/leaders.ts'
-import type { Reauthentication } from '../api/reauthentication.ts'
 import { registry } from '../api/registry.ts'
 import { nameWorkCounter } from '../api/request-limits.ts'
 import { telemetryApis } from '../api/telemetry-apis.ts'
 import type { Broker } from '../broker.ts'
-import type { ClientPermissions } from '../client-permissions.ts'
 import { passAndAudit } from '../gate.ts'
 import { Unavailable } from '../unavailable.ts'
+import type { ConnectedClient } from './connected-client.ts'
+import type { MemoryAccountant } from './memory.ts'
 import { handleInPortions, needsPortions } from './portions.ts'
 import { eachError, isRejection } from './response-errors.ts'
 import { Chunk } from './response-writer.ts'
-import type { Ticket } from './ticket.ts'
-
-export const PRODUCE = 0
-export const FETCH = 1
-export const API_VERSIONS = 18
-
-/** The connection details available to a handler. */
-export interface Peer {
-  readonly connectionId: number
-  /** Absent before authentication. */
-  readonly requestConnection?: RequestConnection
-  readonly listener: string
-  readonly clientHost: string
-  readonly remote?: string
-  readonly software?: HandlerContext['software']
-  readonly principal: string
-  readonly permissions: ClientPermissions
-  /** Undefined if the connection has no SASL session to re-authenticate. */
-  readonly reauthentication?: Reauthentication | undefined
-  /** The quota of the client whose request is being dispatched. */
-  readonly fetchQuota?: FetchQuota | undefined
-  /** Reports the client's software name and version (KIP-511). */
-  onSoftware(name: string, version: string): void
-}
-
-const SOFTWARE_PATTERN = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/
-const SOFTWARE_CHARACTERS_MAX = 100
+import { API_VERSIONS, type Ticket } from './ticket.ts'
 
 /**
  * Sees the authorized part of a request before it is handled. It may return a function, which gets
@@ -68,12 +43,14 @@ export class SlowRequests {
   observer: RequestObserver | undefined
   readonly #broker: Broker
   readonly #clock: Clock
+  readonly #memory: MemoryAccountant
   readonly #registered: readonly Api[]
   readonly #apis: (Api | undefined)[] = []
 
-  constructor(broker: Broker, clock: Clock, apis: readonly Api[] = apisOf(broker)) {
+  constructor(broker: Broker, clock: Clock, memory: MemoryAccountant, apis = apisOf(broker)) {
     this.#broker = broker
     this.#clock = clock
+    this.#memory = memory
     this.#registered = apis
     for (const api of apis) this.#apis[api.key] = api
   }
@@ -87,13 +64,42 @@ export class SlowRequests {
   }
 
   /**
-   * Decodes the request in `frame`, which includes the header and now belongs to the handler.
-   * Throws WireError if it is malformed. Returns a function that handles the request and stores the
-   * response in the ticket, synchronously or when its promise resolves. Anything that function
-   * throws is a bug.
+   * Handles the request in `frame`, which includes the header and now belongs to the handler, and
+   * completes the ticket. Throws WireError if the request is malformed.
    */
-  prepare(api: Api, ticket: Ticket, frame: Buffer, peer: Peer): () => Promise<void> | undefined {
+  serve(api: Api, ticket: Ticket, frame: Buffer, client: ConnectedClient): void {
+    const run = this.prepare(api, ticket, frame, client)
+    let running: Promise<void> | undefined
+    try {
+      running = run()
+    } catch (error) {
+      client.onFailed(ticket, error)
+    }
+    if (running === undefined) {
+      ticket.done()
+      return
+    }
+    const { length } = frame
+    const end = () => {
+      this.#memory.release(length)
+      ticket.done()
+    }
+    this.#memory.take(length)
+    running.then(end, (error: unknown) => {
+      client.onFailed(ticket, error)
+      end()
+    })
+  }
+
+  /** Decodes a request. The returned function handles it and puts the response in the ticket. */
+  prepare(
+    api: Api,
+    ticket: Ticket,
+    frame: Buffer,
+    client: ConnectedClient,
+  ): () => Promise<void> | undefined {
     const version = ticket.apiVersion
+    if (!api.serves(version)) return () => refuseVersion(api, ticket)
     const header = new FrameHeader()
     header.parse(frame, 0, frame.length)
     const clientId = header.clientId(frame)
@@ -106,24 +112,24 @@ export class SlowRequests {
       })
     const isLong = needsPortions(api, request, frame.length)
     if (!isLong) nameWorkCounter()(request, longestTextBytes)
-    if (api.key === API_VERSIONS) noteSoftware(request, peer)
+    if (api.key === API_VERSIONS) client.onSoftware(softwareOf(request))
     const context: HandlerContext = {
       clientId,
-      clientHost: peer.clientHost,
-      remote: peer.remote,
-      software: peer.software,
-      listener: peer.listener,
-      principal: peer.principal,
+      clientHost: client.clientHost,
+      remote: client.remote,
+      software: client.software,
+      listener: client.listener,
+      principal: client.principal,
       apiKey: api.key,
       apiVersion: version,
-      connectionId: peer.connectionId,
-      connection: peer.requestConnection,
+      connectionId: client.connectionId,
+      connection: client.requestConnection,
       nowMs: () => this.#clock.nowMs(),
       broker: this.#broker,
       apis: this.#registered,
-      permissions: peer.permissions,
-      reauthentication: peer.reauthentication,
-      fetchQuota: peer.fetchQuota,
+      permissions: client.permissions,
+      reauthentication: client.reauthentication,
+      fetchQuota: client.account,
     }
     const clock = this.#clock
     const give = (value: unknown) => {
@@ -159,17 +165,6 @@ export class SlowRequests {
       return response instanceof Promise ? response.then(give) : give(response)
     }
   }
-
-  /** Responds to an unsupported ApiVersions version in v0, with the supported range (KIP-511). */
-  refuseApiVersions(ticket: Ticket): void {
-    const api = this.find(API_VERSIONS)!
-    ticket.apiVersion = 0
-    const [minVersion, maxVersion] = api.advertised
-    encode(api, ticket, {
-      errorCode: UNSUPPORTED_VERSION,
-      apiKeys: [{ apiKey: API_VERSIONS, minVersion, maxVersion }],
-    })
-  }
 }
 
 type Services = Partial<Record<'telemetry' | 'queues' | 'backups' | 'mirror', unknown>>
@@ -184,14 +179,12 @@ export function apisOf({ telemetry, queues, backups, mirror }: Services): readon
   return [...registry, ...optional].sort((a, b) => a.key - b.key)
 }
 
-function noteSoftware(request: unknown, peer: Peer): void {
-  const { clientSoftwareName: name, clientSoftwareVersion: version } = request as {
-    clientSoftwareName: string
-    clientSoftwareVersion: string
-  }
-  const isName = (text: string) =>
-    text.length <= SOFTWARE_CHARACTERS_MAX && SOFTWARE_PATTERN.test(text)
-  if (isName(name) && isName(version)) peer.onSoftware(name, version)
+/** Responds to an unsupported version of ApiVersions in v0, with the supported range (KIP-511). */
+function refuseVersion(api: Api, ticket: Ticket): undefined {
+  ticket.apiVersion = 0
+  const [minVersion, maxVersion] = api.advertised
+  const apiKeys = [{ apiKey: api.key, minVersion, maxVersion }]
+  encode(api, ticket, { errorCode: UNSUPPORTED_VERSION, apiKeys })
 }
 
 /** Encodes a short response into the ticket. */

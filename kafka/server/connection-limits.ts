@@ -158,13 +158,13 @@ export class ConnectionCounts {
 export class RejectedConnection implements ConnectionHandler, ManagedConnection {
   readonly #connection: Connection
   readonly #timer: Timer
-  readonly #onGone: (connection: ManagedConnection) => void
+  readonly #onGone: () => void
 
   constructor(options: {
     connection: Connection
     clock: Clock
     waitMs: number
-    onGone: (connection: ManagedConnection) => void
+    onGone: () => void
   }) {
     const { connection, clock, waitMs } = options
     this.#connection = connection
@@ -178,7 +178,7 @@ export class RejectedConnection implements ConnectionHandler, ManagedConnection 
 
   onClose(): void {
     this.#timer.cancel()
-    this.#onGone(this)
+    this.#onGone()
   }
 
   throttle(): void {}

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
+import { QuotaTable, quotaKey } from '../../base/security/quotas.ts'
+import { collectionOf } from '../../base/testing/retained-bytes.ts'
 import { defineApiSchema } from '../../base/wire/api-schema.ts'
-import { encodeBatch } from '../../base/wire/batch/records.ts'
+import { decodeBatch, encodeBatch } from '../../base/wire/batch/records.ts'
 import { int16, string, struct } from '../../base/wire/schema.ts'
 import { produce as produceApi } from '../api/00-produce.ts'
 import { fetch as fetchApi } from '../api/01-fetch.ts'
@@ -63,7 +65,7 @@ const fetchRequest = (maxWaitMs: number, offset = 0) => ({
   ],
 })
 
-const settle = () => new Promise(setImmediate)
+const settle = () => new Promise<void>((resolve) => setImmediate(resolve))
 
 describe('kafka/server/connection', () => {
   let fixture: Fixture
@@ -640,6 +642,82 @@ describe('kafka/server/connection', () => {
         assert.match(lastLine()!.message, /malformed/)
       }
     })
+  })
+
+  describe('a closed socket', () => {
+    const limitRate = () => {
+      const limits = new Map([['producer_byte_rate', 20]])
+      fixture.server.quotas.set(new QuotaTable([[quotaKey({ 'client-id': null }), limits]]))
+    }
+    const numbered = (timestampMs: number, compression: 'none' | 'gzip', acks: number) => {
+      const records = encodeBatch([{ timestampMs, key: null, value: null }], { compression })
+      const topicData = [{ name: 'orders', partitionData: [{ index: 0, records }] }]
+      return frame(produce, 9, timestampMs, { ...produceRequest(acks), topicData })
+    }
+
+    // TLS reads ahead, so its close event can arrive while the connection is paused.
+    it('loses no request that has arrived whole, whatever that request waits for', async () => {
+      const kind = fc.constantFrom('none', 'gzip', 'replicated', 'slow', 'fetch')
+      const kinds = fc.array(kind, { maxLength: 20 })
+      const property = fc.asyncProperty(kinds, fc.boolean(), async (all, hasQuota) => {
+        await prepare({ unansweredMax: 3 })
+        Object.assign(partition(), { rules: { compressionType: 'producer', maxMessageBytes: 1e6 } })
+        if (hasQuota) limitRate()
+        const frames = all.map((one, at) => {
+          if (one === 'slow') return whole('slow')
+          if (one === 'fetch') return frame(fetch, 4, at, fetchRequest(500))
+          return one === 'replicated' ? numbered(at, 'none', -1) : numbered(at, one, 0)
+        })
+        client.connection.send(Buffer.concat([...frames, whole().subarray(0, 9)]))
+        client.connection.finish()
+        const { writes } = client.connection
+        for (let round = 0; round < 100 && fixture.server.connectionCount > 0; round++) {
+          ask.calls.shift()?.resolve()
+          fixture.jobs.pop()?.()
+          partition().commit()
+          await settle()
+          fixture.clock.advance(10_000)
+        }
+        assert.deepEqual(
+          partition().batches.map((batch) => [...decodeBatch(batch)][0]!.timestampMs),
+          all.flatMap((one, at) => (one === 'slow' || one === 'fetch' ? [] : [at])),
+        )
+        const { connectionCount, probe } = fixture.server
+        assert.deepEqual([connectionCount, probe.inFlight, probe.closedBy('client')], [0, 0, 1])
+        assert.equal(client.connection.writes, writes)
+      })
+      await fc.assert(property, { numRuns: 100 })
+    })
+
+    it('does not evade its quota, or delay a stop', async () => {
+      limitRate()
+      client.connection.send(Buffer.concat(Array(10).fill(numbered(0, 'none', 0))))
+      client.connection.finish()
+      fixture.clock.advance(100)
+      assert.deepEqual([partition().batches.length, fixture.server.connectionCount], [2, 1])
+      const closed = fixture.server.close()
+      await settle()
+      fixture.clock.endTurn()
+      await closed
+      assert.deepEqual([fixture.server.memory.usedBytes, fixture.clock.timerCount], [0, 0])
+    })
+
+    for (const [name, request] of Object.entries({
+      'a delayed Produce': () => numbered(0, 'none', -1),
+      'a delayed Fetch': () => frame(fetch, 4, 0, fetchRequest(60_000)),
+      'a handler that has not returned': () => whole('never'),
+    })) {
+      it(`is not kept in memory by ${name}`, async () => {
+        const sendAndClose = ({ connection }: Client) => {
+          connection.send(request())
+          connection.finish()
+          return [collectionOf(connection), collectionOf(connection.handler!)]
+        }
+        const checks = sendAndClose(fixture.client())
+        fixture.clock.endTurn()
+        for (const isCollected of checks) assert.ok(await isCollected())
+      })
+    }
   })
 
   describe('clients at the wrong node', () => {

@@ -1,27 +1,19 @@
 /** The dependencies shared by all connections of a server. */
 
-import type { Clock } from '../../base/clock.ts'
-import type { Logger } from '../../base/logger.ts'
-import type { Subject } from '../../base/security/authorizer.ts'
 import type { Turn } from '../../base/turn.ts'
 import type { FrameHeader } from '../../base/wire/frame.ts'
 import type { Reader } from '../../base/wire/reader.ts'
 import type { Workers } from '../../base/workers.ts'
-import type { ClientPermissions } from '../client-permissions.ts'
 import type { AdmissionQueue } from './admission.ts'
 import type { SlowRequests } from './api-dispatch.ts'
+import type { ClientDeps } from './connected-client.ts'
 import type { FetchHandler } from './fetch/fetch.ts'
 import type { ConnectionBufferPool, MemoryAccountant } from './memory.ts'
-import type { Misdirected } from './misdirected.ts'
 import type { ServerOptions } from './options.ts'
-import type { ServerProbe } from './probe.ts'
 import type { HotRequest, ProduceHandler } from './produce/produce.ts'
-import type { ClientQuotas } from './quotas.ts'
 
-export interface ServerDeps {
-  readonly clock: Clock
+export interface ServerDeps extends ClientDeps {
   readonly turn: Turn
-  readonly logger: Logger
   readonly options: ServerOptions
   readonly memory: MemoryAccountant
   readonly pool: ConnectionBufferPool
@@ -29,13 +21,9 @@ export interface ServerDeps {
   readonly admission: AdmissionQueue
   /** How far a connection may be read beyond the request that has been admitted. */
   readAheadBytes(): number
-  readonly probe: ServerProbe
-  readonly misdirected: Misdirected
   readonly produce: ProduceHandler
   readonly fetch: FetchHandler
   readonly slow: SlowRequests
-  readonly quotas: ClientQuotas
-  permissionsOf(client: Subject): ClientPermissions
   /** The following objects are reused for each request and must not be retained. */
   readonly header: FrameHeader
   readonly reader: Reader

@@ -7,7 +7,10 @@
  */
 import { assert } from '../../base/assert.ts'
 import { readInt32 } from '../../base/wire/batch/batch-layout.ts'
+import { SIZE_BYTES } from '../../base/wire/frame.ts'
 import type { ConnectionBufferPool } from './memory.ts'
+import type { ServerOptions } from './options.ts'
+import { PRODUCE, type TicketOwner } from './ticket.ts'
 
 export interface FrameOwner {
   /** Returns false to hold back further frames until `proceed` is called. */
@@ -17,19 +20,13 @@ export interface FrameOwner {
    * Returns false to be offered the frame again by `proceed`.
    */
   onFrame(buffer: Buffer, start: number, end: number): boolean
-  /** Reports an invalid frame size, which closes the cutter. `maxBytes` is the size limit. */
-  onBadSize(sizeBytes: number, maxBytes: number, buffer: Buffer, at: number): void
+  /** Reports an invalid frame size, which closes the cutter. */
+  reject: TicketOwner['reject']
 }
 
-export interface FrameLimits {
-  readonly produceBytesMax: number
-  /** Lower than the Produce limit, as other requests decode to objects several times their size. */
-  readonly otherBytesMax: number
-}
+type FrameLimits = Pick<ServerOptions, 'requestBytesMax' | 'otherRequestBytesMax'>
 
-const SIZE_BYTES = 4
 const KEY_BYTES = 2
-const PRODUCE = 0
 /** A reassembly buffer is at most this many times larger than its contents. */
 const GROWTH = 4
 
@@ -123,14 +120,15 @@ export class FrameCutter {
 
   /** Validates the frame size. buffer[at, end) holds at least the size prefix. */
   #isGood(sizeBytes: number, buffer: Buffer, at: number, end: number): boolean {
-    const { produceBytesMax, otherBytesMax } = this.#limits
+    const { requestBytesMax: produceBytesMax, otherRequestBytesMax: otherBytesMax } = this.#limits
     if (sizeBytes > 0 && sizeBytes <= otherBytesMax && sizeBytes <= produceBytesMax) return true
     const isKeyHere = end - at >= SIZE_BYTES + KEY_BYTES
     const isOther = isKeyHere && buffer.readInt16BE(at + SIZE_BYTES) !== PRODUCE
     const maxBytes = isOther ? Math.min(otherBytesMax, produceBytesMax) : produceBytesMax
     if (sizeBytes > 0 && sizeBytes <= maxBytes) return true
     this.#isClosed = true
-    this.#owner.onBadSize(sizeBytes, maxBytes, buffer, at)
+    const message = guessProtocol(buffer, at) ?? 'invalid request size'
+    this.#owner.reject('malformed', message, { sizeBytes, maxBytes })
     return false
   }
 
@@ -151,4 +149,14 @@ export class FrameCutter {
     this.#gathered = grown
     this.#tail = keptBytes
   }
+}
+
+const HTTP_START = /GET |POST|PUT |HEAD|DELE|OPTI|PATC|CONN|TRAC|HTTP|PRI /
+
+/** Recognizes TLS and HTTP sent to a Kafka listener. Returns undefined for anything else. */
+export function guessProtocol(buffer: Buffer, at: number): string | undefined {
+  if (buffer[at] === 0x16 && buffer[at + 1] === 0x03)
+    return 'received a TLS handshake on a plaintext listener'
+  if (HTTP_START.test(buffer.toString('latin1', at, at + 4))) return 'received an HTTP request'
+  return undefined
 }

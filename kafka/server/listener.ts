@@ -36,6 +36,7 @@ import { AdmissionQueue, THREAD_BYTES } from './admission.ts'
 import { type RequestObserver, SlowRequests } from './api-dispatch.ts'
 import { SaslConnection } from './auth/sasl-handshake.ts'
 import { SaslListener } from './auth/sasl-session.ts'
+import type { Arrival } from './connected-client.ts'
 import { KafkaConnection } from './connection.ts'
 import { ConnectionCounts, RejectedConnection } from './connection-limits.ts'
 import { DeadlineWheel } from './deadlines.ts'
@@ -93,14 +94,7 @@ export interface ListenerSecurity {
 }
 
 /** Creates the handler for a new connection. */
-type Open = (options: {
-  readonly connectionId: number
-  readonly listener: string
-  readonly connection: Connection
-  /** The principal from the client's certificate. */
-  readonly principal?: string
-  onGone(connection: ManagedConnection): void
-}) => ManagedConnection & ConnectionHandler
+type Open = (arrival: Arrival) => ManagedConnection & ConnectionHandler
 
 const REJECTION_REASONS = {
   limit: 'a connection limit or quota was reached',
@@ -177,7 +171,7 @@ export class KafkaServer {
     this.#writer = new ResponseWriter(this.pool, this.#responseBytesMax)
     const { data, transactions, authorizer } = broker
     const audit = new Audit(clock, logger)
-    const slow = new SlowRequests(broker, clock, apis)
+    const slow = new SlowRequests(broker, clock, this.memory, apis)
     for (const api of slow.apis) this.probe.register(api.key, api.name)
     this.#deps = {
       clock,
@@ -211,7 +205,6 @@ export class KafkaServer {
         correlationId: 0,
         receivedMs: 0,
         requestBytes: 0,
-        account: undefined,
         summaries: undefined,
         throttleMs: 0,
       },
@@ -251,8 +244,7 @@ export class KafkaServer {
         }
         const name = certificates.nameOf(certificate)
         if (name === undefined) return this.#rejectConnection(listenerName, connection, 'denied')
-        const principal = `User:${name}`
-        return this.#accept(listenerName, connection, (options) => open({ ...options, principal }))
+        return this.#accept(listenerName, connection, open, `User:${name}`)
       },
     )
     this.#listeners.push(listener)
@@ -276,14 +268,13 @@ export class KafkaServer {
     principal: string,
     connection: Connection,
   ): ConnectionHandler {
-    const open = this.#openWith(false)
-    return this.#accept(listener, connection, (options) => open({ ...options, principal }))
+    return this.#accept(listener, connection, this.#openWith(false), principal)
   }
 
   /** `areKnown` is true if every client on the listener is authenticated. */
   #openWith(areKnown: boolean): Open {
     const deps = areKnown ? this.#authenticatedDeps() : this.#deps
-    return (options) => new KafkaConnection({ ...options, deps })
+    return (arrival) => new KafkaConnection(deps, arrival)
   }
 
   #openSasl(security: ListenerSecurity): Open {
@@ -305,7 +296,7 @@ export class KafkaServer {
       plainUsers,
       sessionMsMaxOf,
     })
-    return (options) => new SaslConnection({ ...options, deps, logins })
+    return (arrival) => new SaslConnection(deps, arrival, logins)
   }
 
   /** Returns the shared dependencies, extended with the APIs for authenticated clients. */
@@ -317,7 +308,7 @@ export class KafkaServer {
   #createSaslDeps(): ServerDeps {
     const apis = [...this.#deps.slow.apis, ...loginApis].sort((a, b) => a.key - b.key)
     for (const api of loginApis) this.probe.register(api.key, api.name)
-    const slow = new SlowRequests(this.#broker, this.#world.clock, apis)
+    const slow = new SlowRequests(this.#broker, this.#world.clock, this.memory, apis)
     slow.observer = this.#deps.slow.observer
     return { ...this.#deps, slow }
   }
@@ -361,11 +352,16 @@ export class KafkaServer {
     }
   }
 
-  #accept(listener: string, connection: Connection, open: Open): ConnectionHandler {
+  #accept(
+    listener: string,
+    connection: Connection,
+    open: Open,
+    principal?: string,
+  ): ConnectionHandler {
     const { remoteAddress: address, wasPending = false } = connection
     const rejection = this.#rejectionOf(listener, address)
     if (rejection !== undefined) return this.#rejectConnection(listener, connection, rejection)
-    const onGone = (gone: ManagedConnection) => this.#onGone(gone, listener, address)
+    const onGone = () => this.#onGone(accepted, listener, address)
     // A pending connection was already counted against the creation rates before its handshake.
     const refusedAfterMs = wasPending ? 0 : this.counts.refusedAfterMs(address)
     const waitMs = wasPending ? 0 : this.counts.delayMs(listener)
@@ -378,7 +374,7 @@ export class KafkaServer {
       accepted = new RejectedConnection({ connection, clock, waitMs: refusedAfterMs, onGone })
     } else {
       const connectionId = this.#nextConnectionId++
-      accepted = open({ connectionId, listener, connection, onGone })
+      accepted = open({ connectionId, listener, connection, principal, onGone })
       if (waitMs > 0) accepted.throttle(waitMs)
     }
     this.#connections.add(accepted)
@@ -516,7 +512,7 @@ export class KafkaServer {
         timer.cancel()
         resolve()
       }
-      for (const connection of this.#connections) connection.drain()
+      for (const connection of this.#connections) connection.drain('stopping')
     })
   }
 }

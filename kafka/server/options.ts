@@ -6,7 +6,7 @@ import { DEFAULT_QUOTA_OPTIONS, type QuotaOptions } from './quotas.ts'
 export interface ServerOptions extends ConnectionLimits {
   /** `socket.request.max.bytes` */
   readonly requestBytesMax: number
-  /** Size limit for requests other than Produce, which may be forwarded to the controller. */
+  /** For requests other than Produce, which decode to far larger objects and may be forwarded. */
   readonly otherRequestBytesMax: number
   /** `connections.max.idle.ms` */
   readonly idleMs: number

@@ -1,23 +1,9 @@
 /** Server metrics, kept as plain fields that the metrics endpoint reads. */
 
 import { BYTES_BUCKETS, Histogram, SECONDS_BUCKETS } from '../../base/metrics.ts'
+import type { CloseReason } from './managed-connection.ts'
 import { Rejections } from './rejections.ts'
 import type { Ticket } from './ticket.ts'
-
-export type CloseReason =
-  | 'client' // the client closed the connection
-  | 'broken' // a socket error
-  | 'malformed' // an invalid request
-  | 'unsupported' // an unsupported API or version
-  | 'idle'
-  | 'stalled' // the client stopped reading, or stopped mid-frame
-  | 'late_request' // a transactional producer may have abandoned the connection
-  | 'no_controller' // the client kept asking a node that has no controller
-  | 'produce_error' // the only way to report an error with acks=0
-  | 'failed' // a handler failed
-  | 'denied' // authentication failed
-  | 'limit' // too many connections
-  | 'stopping'
 
 export class ApiCounters {
   readonly name: string

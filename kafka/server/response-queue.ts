@@ -7,19 +7,15 @@
 
 import type { ServerProbe } from './probe.ts'
 import type { Chunk } from './response-writer.ts'
-import type { Ticket } from './ticket.ts'
+import { FETCH, type Ticket } from './ticket.ts'
 
 export class ResponseQueue {
   /** Number of accepted requests whose response has not been written to the socket. */
   unanswered = 0
   /** The size of those requests. */
   requestBytes = 0
-  /** Bytes of complete responses that are waiting for an earlier one. */
-  readyBytes = 0
-  /** Bytes of responses that are still being built. */
-  plannedBytes = 0
-  /** Heap bytes used by the in-flight requests. */
-  heapBytes = 0
+  /** The bytes of the responses that are being built or wait, and the heap of their requests. */
+  owedBytes = 0
   writtenBytes = 0
   readonly #probe: ServerProbe
   #first: Ticket | undefined
@@ -37,6 +33,12 @@ export class ResponseQueue {
     return first !== undefined && (first.isDone || first.parts.length > 0)
   }
 
+  /** True while a request other than Produce or Fetch is in progress, which is then the last. */
+  get isBlocked(): boolean {
+    const last = this.#last
+    return last !== undefined && last.apiKey > FETCH && !last.isDone
+  }
+
   get holdsChunks(): boolean {
     return this.#held.length > 0
   }
@@ -46,20 +48,20 @@ export class ResponseQueue {
     else this.#last.nextInLine = ticket
     this.#last = ticket
     this.unanswered++
-    this.heapBytes += ticket.heapBytes
+    this.owedBytes += ticket.heapBytes
     this.requestBytes += ticket.requestBytes
     this.#probe.onReceived(ticket)
   }
 
   onPlanned(ticket: Ticket): void {
-    this.plannedBytes += ticket.plannedBytes
+    this.owedBytes += ticket.plannedBytes
   }
 
   /** Called when the ticket's response is complete. */
   onDone(ticket: Ticket): void {
-    this.plannedBytes -= ticket.plannedBytes
-    if (ticket.chunk !== undefined) this.readyBytes += ticket.end - ticket.start
-    for (const { start, end } of ticket.parts) this.readyBytes += end - start
+    this.owedBytes -= ticket.plannedBytes
+    if (ticket.chunk !== undefined) this.owedBytes += ticket.end - ticket.start
+    for (const { start, end } of ticket.parts) this.owedBytes += end - start
   }
 
   /** Appends the sendable buffers to `out`, merging adjacent ones. Returns the byte count. */
@@ -79,7 +81,7 @@ export class ResponseQueue {
       if (!ticket.isDone) break
       if (ticket.chunk !== undefined && ticket.end > ticket.start) {
         bytes += ticket.end - ticket.start
-        this.readyBytes -= ticket.end - ticket.start
+        this.owedBytes -= ticket.end - ticket.start
         if (ticket.chunk !== chunk || ticket.start !== end) {
           if (chunk !== undefined) out.push(chunk.buffer.subarray(start, end))
           chunk = ticket.chunk
@@ -104,7 +106,7 @@ export class ResponseQueue {
       this.#hold(chunk, writtenBytes + bytes)
       chunk.release()
     }
-    if (ticket.isDone) this.readyBytes -= bytes
+    if (ticket.isDone) this.owedBytes -= bytes
     return bytes
   }
 
@@ -124,7 +126,7 @@ export class ResponseQueue {
     if (this.#first === undefined) this.#last = undefined
     this.unanswered--
     this.requestBytes -= ticket.requestBytes
-    this.heapBytes -= ticket.heapBytes
+    this.owedBytes -= ticket.heapBytes
     this.#probe.onAnswered(ticket, nowMs)
     ticket.recycle()
   }
@@ -168,8 +170,6 @@ export class ResponseQueue {
     }
     this.unanswered = 0
     this.requestBytes = 0
-    this.plannedBytes = 0
-    this.heapBytes = 0
-    this.readyBytes = 0
+    this.owedBytes = 0
   }
 }

@@ -4,20 +4,39 @@
  */
 
 import { assert } from '../../base/assert.ts'
+import type { ClientPermissions } from '../client-permissions.ts'
 import { Deadline } from './deadlines.ts'
+import type { CloseReason, ManagedConnection } from './managed-connection.ts'
+import type { ClientAccount } from './quotas.ts'
 import type { Rejection } from './rejections.ts'
 import { isOrdinary } from './response-errors.ts'
 import type { Chunk } from './response-writer.ts'
 
+export const PRODUCE = 0
+export const FETCH = 1
+export const API_VERSIONS = 18
+
 const FAILURES_MAX = 100
 
 /** The callbacks from a ticket to its connection. */
-export interface TicketOwner {
-  readonly listener: string
+export interface TicketOwner extends Pick<ManagedConnection, 'throttle' | 'close'> {
+  readonly client: {
+    readonly listener: string
+    readonly permissions: ClientPermissions
+    readonly account: ClientAccount | undefined
+  }
+  /** True while the socket is congested. `ticket.onWritable` is called when it drains. */
+  readonly isCongested: boolean
+  /** Reserves the ticket's place in the order of the responses. */
+  accept(ticket: Ticket): void
   /** Called when a response of `ticket.plannedBytes` is being read and already uses memory. */
   onPlanned(ticket: Ticket): void
   /** Called when the response is complete. It is sent in order, at the end of the iteration. */
   onDone(ticket: Ticket): void
+  /** Sends what is ready immediately, so that the next read can reuse its buffers. */
+  send(): void
+  /** Logs a fault, and closes the connection. */
+  reject(reason: CloseReason, message: string, fields?: Record<string, unknown>): void
 }
 
 /** A byte range within a chunk. Each range holds one reference to its chunk. */
@@ -29,6 +48,7 @@ export interface ResponseChunk {
 
 /** Pooled. Extends Deadline so that a delayed request needs no second object. */
 export class Ticket extends Deadline {
+  /** Undefined once the ticket has been abandoned. */
   owner: TicketOwner | undefined = undefined
   apiKey = -1
   apiVersion = 0
@@ -107,6 +127,8 @@ export class Ticket extends Deadline {
   /** Called when the connection has closed and the response is no longer needed. */
   abandon(): void {
     this.isAbandoned = true
+    this.owner = undefined
+    this.nextInLine = undefined
     if (this.isDone) this.recycle()
     else this.onAbandon()
   }

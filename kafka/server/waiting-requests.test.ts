@@ -41,14 +41,12 @@ describe('kafka/server/waiting-requests', () => {
     assert.deepEqual(appended(), all)
   })
 
-  it('passes the summary to the log, and does not let acks=0 wait', async () => {
+  it('passes the summary to the log, whatever the version and the acks', async () => {
     const { jobs, send, partition } = await connected()
     for (const version of [3, 9, 13]) {
-      send(0, 'gzip', 1, version)
+      send(0, 'gzip', version % 3, version)
       jobs.pop()!()
       assert.equal(partition.lastOptions!.summary?.codec, 'gzip')
-      send(0, 'gzip', 0, version)
-      assert.deepEqual([jobs.length, partition.lastOptions!.summary], [0, undefined])
     }
   })
 
@@ -66,10 +64,27 @@ describe('kafka/server/waiting-requests', () => {
     const { jobs, send, client, server, appended } = await connected()
     for (let at = 0; at < 8; at++) send(at, at === 1 ? 'none' : 'gzip')
     assert.deepEqual([jobs.length, client.connection.isPaused], [4, true])
+    server.suspend(true)
     client.connection.finish()
     const held = server.memory.usedBytes
     for (const end of jobs) end()
     assert.equal(held - server.memory.usedBytes, jobs.length * roundUp(1))
-    assert.deepEqual(appended(), [0, 1, 2, 3, 4, 5, 6, 7], 'a close drops no received request')
+    assert.deepEqual(appended(), [])
   })
+
+  for (const compression of ['gzip', 'lz4'] as const) {
+    it(`gives a small ${compression} request to a worker if it expands much`, async () => {
+      const { jobs, client, partition, workers } = await connected()
+      Object.assign(workers, { worthBytes: 24 * 1024 })
+      partition.rules.maxMessageBytes = 1e6
+      for (const valueBytes of [1000, 3_000_000]) {
+        const value = Buffer.alloc(valueBytes)
+        const records = encodeBatch([{ timestampMs: 1, key: null, value }], { compression })
+        assert.ok(records.length < 24 * 1024)
+        const topicData = [{ name: 't', partitionData: [{ index: 0, records }] }]
+        client.send(PRODUCE, 9, { transactionalId: null, acks: 0, timeoutMs: 1000, topicData })
+      }
+      assert.deepEqual([partition.batches.length, jobs.length], [1, 1])
+    })
+  }
 })

@@ -7,6 +7,9 @@ import {
   type BatchTask,
   SUMMARIZE,
 } from '../../base/wire/batch/batch-summary.ts'
+import { WireError } from '../../base/wire/reader.ts'
+import { produce as produceApi } from '../api/00-produce.ts'
+import type { ClientPermissions } from '../client-permissions.ts'
 import type { Applicant, Claim } from './admission.ts'
 import type { ServerDeps } from './deps.ts'
 
@@ -26,11 +29,33 @@ const NONE: BatchSummaries = new Map()
 export class WaitingRequests {
   readonly requests: WaitingRequest[] = []
   readonly #deps: ServerDeps
-  readonly #owner: Applicant
+  #owner: Applicant | undefined
 
   constructor(deps: ServerDeps, owner: Applicant) {
     this.#deps = deps
     this.#owner = owner
+  }
+
+  /** Returns the batches of a Produce request, if they are worth a worker thread. */
+  tasksOf(
+    permissions: ClientPermissions,
+    buffer: Buffer,
+    start: number,
+    end: number,
+  ): BatchTask[] | undefined {
+    const { workers, header, reader, produce } = this.#deps
+    if (workers === undefined) return undefined
+    try {
+      header.parse(buffer, start, end)
+      const version = header.apiVersion
+      if (header.apiKey !== produceApi.key || !produceApi.serves(version)) return undefined
+      header.openBody(reader, buffer, end, produceApi.isFlexible(version))
+      return produce.tasksOf(permissions, version, reader, start, workers.worthBytes)
+    } catch (error) {
+      // The request is rejected when its turn comes.
+      if (error instanceof WireError) return undefined
+      throw error
+    }
   }
 
   /** Copies the frame, to whose start `tasks` refer. */
@@ -53,7 +78,7 @@ export class WaitingRequests {
       for (const { recompressed } of results.values())
         request.heldBytes += recompressed?.length ?? 0
       memory.take(request.heldBytes)
-      if (this.requests.includes(request)) this.#owner.onAdmitted()
+      if (this.#owner !== undefined) this.#owner.onAdmitted()
       else this.#release(request)
     })
   }
@@ -70,7 +95,8 @@ export class WaitingRequests {
   }
 
   /** Drops the requests. One that a worker has keeps its memory until the job ends. */
-  clear(): void {
+  close(): void {
+    this.#owner = undefined
     for (const request of this.requests.splice(0)) if (request.summaries) this.#release(request)
   }
 

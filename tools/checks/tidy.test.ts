@@ -24,7 +24,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['base/shell-command.test.ts', 'node:child_process', 'checks the quoting with a real shell'],
   ['base/testing/driver.ts', 'setTimeout', 'waits in real time'],
   ['base/testing/compiler-flags.ts', 'node:v8', 'tunes the processes that run tests'],
-  ['base/testing/retained-bytes.ts', 'node:v8 node:vm', 'measures the real heap'],
+  ['base/testing/retained-bytes.ts', 'node:v8 node:vm WeakRef', 'measures the real heap'],
   ['base/testing/test-run.ts', 'process.env', 'reads the options of the test runner'],
   ['base/testing/free-ports.ts', 'node:dgram node:events node:net', 'reserves real ports'],
   ['base/testing/free-ports.test.ts', 'node:child_process node:events node:net', 'two processes'],

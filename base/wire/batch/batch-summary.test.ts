@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../sim/random.ts'
 import { SEED, shortOrLong } from '../../testing/test-run.ts'
-import { INVALID_RECORD, NONE } from '../errors.ts'
+import { INVALID_RECORD, MESSAGE_TOO_LARGE, NONE } from '../errors.ts'
 import { RECORDS_AT, sealBatch } from './batch-layout.ts'
-import { type BatchSummary, SUMMARIZE } from './batch-summary.ts'
-import { type AppendRules, BatchVerdict, checkBatch, summaryCodec } from './batch-validation.ts'
+import { type BatchSummary, costOfBatch, SUMMARIZE } from './batch-summary.ts'
+import { type AppendRules, BatchVerdict, checkBatch, taskOf } from './batch-validation.ts'
 import { CODECS } from './compression.ts'
 import { encodeBatch } from './records.ts'
 
@@ -49,8 +49,8 @@ describe('base/wire/batch/batch-summary', () => {
     let savedCount = 0
     for (let run = 0; run < shortOrLong(2000, 100_000); run++) {
       const [batch, before] = [batchOf(random), rulesOf(random)]
-      const codec = summaryCodec(batch, 0, batch.length, before)
-      const summary = codec && SUMMARIZE.run(batch, [{ start: 0, end: batch.length, codec }]).get(0)
+      const task = taskOf(batch, 0, batch.length, before)
+      const summary = task && SUMMARIZE.run(batch, [task]).get(0)
       const rules = random.chance(0.3) ? rulesOf(random) : before
       const [inline, helped] = [resultOf(batch, rules), resultOf(batch, rules, summary)]
       const { inflatedBytes, workBytes } = inline
@@ -58,6 +58,33 @@ describe('base/wire/batch/batch-summary', () => {
       if (inline.error === NONE && helped.inflatedBytes < inline.inflatedBytes) savedCount++
     }
     assert.ok(savedCount > 100, `${savedCount}`)
+  })
+
+  it('estimates the cost of zstd frames without a declared size, as Java writes them', () => {
+    const runs = (count: number) => Buffer.from(`${'02001000'.repeat(count - 1)}03001000`, 'hex')
+    const costOf = (blockCount: number) => {
+      const head = Buffer.concat([Buffer.alloc(RECORDS_AT, 4), Buffer.from('28b52ffd0058', 'hex')])
+      const batch = Buffer.concat([head, runs(blockCount)])
+      return costOfBatch(batch, 0, batch.length)
+    }
+    assert.deepEqual([costOf(1), costOf(241)], [71, (30 * 2 ** 20) / 8])
+  })
+
+  it('rejects a batch that expands too much, names the limit, and decompresses it once', () => {
+    const rules = { ...rulesOf(new SimRandom(SEED)), maxMessageBytes: 50_000 }
+    rules.recordFilter = undefined
+    const records = [{ timestampMs: NOW_MS, key: Buffer.of(), value: Buffer.alloc(34e6) }]
+    const batch = encodeBatch(records, { compression: 'gzip' })
+    const summary = SUMMARIZE.run(batch, [taskOf(batch, 0, batch.length, rules)!]).get(0)
+    const [inline, helped] = [resultOf(batch, rules), resultOf(batch, rules, summary)]
+    assert.deepEqual(helped, { ...inline, workBytes: 0 })
+    assert.equal(inline.error, MESSAGE_TOO_LARGE)
+    assert.match(inline.message!, /33654432 bytes.*max\.message\.bytes/)
+    const raised = { ...rules, maxMessageBytes: 1e6, compressionType: 'producer' } as const
+    assert.equal(
+      resultOf(batch, { ...raised, timestampType: 'LogAppendTime' }, summary).error,
+      NONE,
+    )
   })
 
   it('counts the work for a batch that cannot be decompressed, and so has no summary', () => {

@@ -1,7 +1,7 @@
 /**
  * The costly part of a batch's validation, which depends only on its bytes, so that a worker thread
- * can do it (decision 44). Only a flawless batch has a summary. `checkBatch` examines every other
- * one itself, so errors do not depend on the thread.
+ * can do it (decision 44). Only a flawless or an oversized batch has a summary. `checkBatch`
+ * examines every other one itself, so errors do not depend on the thread.
  */
 import { freeBuffer } from '../../free-buffer.ts'
 import type { Work } from '../../workers.ts'
@@ -12,21 +12,31 @@ import {
   compress,
   DecompressionError,
   decompressNew,
+  estimateExpanded,
   isReadableByAll,
 } from './compression.ts'
 import { RecordCursor } from './record-cursor.ts'
 
-/** Every topic accepts a batch that decompresses to this size. */
-export const INFLATED_SLACK_BYTES = 32 * 1024 * 1024
-
-/** A batch in a request, and the codec with which its topic stores it. */
+/** A batch in a request, and what its topic demands of it. */
 export interface BatchTask {
   readonly start: number
   readonly end: number
+  /** The codec with which the topic stores it. */
   readonly codec: Codec
+  /** The limit on the size of its decompressed records. */
+  readonly limitBytes: number
 }
 
-export interface BatchSummary {
+/** A batch whose records exceed the task's limit, so that at least `recordBytes` are known. */
+interface Oversized {
+  readonly recordBytes: number
+  readonly codec?: undefined
+  readonly recompressed?: undefined
+}
+
+export type BatchSummary = RecordsSummary | Oversized
+
+interface RecordsSummary {
   readonly codec: Codec
   /** The lowest and highest timestamp deltas. */
   readonly minDelta: number
@@ -44,13 +54,25 @@ export type BatchSummaries = ReadonlyMap<number, BatchSummary>
 export const SUMMARIZE: Work<readonly BatchTask[], BatchSummaries> = {
   name: 'summarize',
   run: summarize,
-  isCheap: (source, tasks) =>
-    source.length < CHEAP_BYTES &&
-    tasks.every(({ start, codec }) => codecAt(source, start) === codec),
+  costOf: (source, tasks) =>
+    tasks.reduce((sum, { start, end, codec }) => {
+      const factor = codecAt(source, start) === codec ? 1 : RECOMPRESSION_COST
+      return sum + factor * costOfBatch(source, start, end)
+    }, 0),
 }
 
-const CHEAP_BYTES = 128 * 1024
+/** How many times the records of an ordinary compressed batch expand. */
+const USUAL_EXPANSION = 8
+const RECOMPRESSION_COST = 6
 const codecAt = (source: Buffer, at: number) => CODECS[attributesAt(source, at) & CODEC_MASK]
+
+/** Estimates the work to validate a batch, as the size of an ordinary batch that costs as much. */
+export function costOfBatch(source: Buffer, start: number, end: number): number {
+  const codec = end - start > RECORDS_AT ? codecAt(source, start) : undefined
+  if (codec === undefined || codec === 'none') return end - start
+  const expandedBytes = estimateExpanded(codec, source.subarray(start + RECORDS_AT, end))
+  return Math.max(end - start, Math.floor(expandedBytes / USUAL_EXPANSION))
+}
 
 /** Recompression can enlarge records, so a job ends once its results have this size. */
 const RESULT_BYTES_MAX = 4 * 1024 * 1024
@@ -58,25 +80,26 @@ const RESULT_BYTES_MAX = 4 * 1024 * 1024
 function summarize(source: Buffer, tasks: readonly BatchTask[]): BatchSummaries {
   const summaries = new Map<number, BatchSummary>()
   let resultBytes = 0
-  for (const { start, end, codec } of tasks) {
+  for (const { start, end, codec, limitBytes } of tasks) {
     try {
-      const summary = summaryOf(source.subarray(start, end), codec)
+      const summary = summaryOf(source.subarray(start, end), codec, limitBytes)
       resultBytes += summary?.recompressed?.length ?? 0
       if (resultBytes > RESULT_BYTES_MAX) break
       if (summary !== undefined) summaries.set(start, summary)
     } catch (error) {
       if (!(error instanceof DecompressionError)) throw error
+      if (error.fault === 'too-large') summaries.set(start, { recordBytes: limitBytes + 1 })
     }
   }
   return summaries
 }
 
-function summaryOf(batch: Buffer, codec: Codec): BatchSummary | undefined {
+function summaryOf(batch: Buffer, codec: Codec, limitBytes: number): BatchSummary | undefined {
   if (batch.length < RECORDS_AT || batchSizeAt(batch, 0) !== batch.length) return undefined
   const sent = codecAt(batch, 0)
   if (sent === undefined) return undefined
   const body = batch.subarray(RECORDS_AT)
-  const records = decompressNew(sent, body, INFLATED_SLACK_BYTES)
+  const records = decompressNew(sent, body, limitBytes)
   if (!isReadableByAll(sent, body)) return undefined
   const cursor = new RecordCursor()
   cursor.reset(records, 0, records.length)

@@ -52,7 +52,7 @@ import {
   writeInt32,
   writeInt64,
 } from './batch-layout.ts'
-import { type BatchSummary, INFLATED_SLACK_BYTES } from './batch-summary.ts'
+import type { BatchSummary, BatchTask } from './batch-summary.ts'
 import {
   CODECS,
   type Codec,
@@ -75,7 +75,8 @@ const ZSTD_ID = 4
 const TIMESTAMP_MAX = 2 ** 52
 /** Limits the response size for a batch with many invalid records. */
 const RECORD_ERRORS_MAX = 100
-/** Kafka does not limit the decompressed size. */
+/** Every topic accepts a batch that decompresses to this size. */
+const INFLATED_SLACK_BYTES = 32 * 1024 * 1024
 const INFLATED_BYTES_MAX = 1024 * 1024 * 1024
 /** Compressing with gzip takes about this many times as long as decompressing. */
 const GZIP_COST = 8
@@ -264,13 +265,31 @@ function rejectSize(verdict: BatchVerdict, sizeBytes: number, rules: AppendRules
 
 export type SummaryRules = Pick<AppendRules, 'recordFilter' | 'compressionType' | 'maxMessageBytes'>
 
-/** Returns the codec for the `BatchTask` of source[start, end), if a summary would save work. */
-export function summaryCodec(source: Buffer, start: number, end: number, rules: SummaryRules) {
+/** Returns the task for a worker thread, if a summary of source[start, end) would save work. */
+export function taskOf(
+  source: Buffer,
+  start: number,
+  end: number,
+  rules: SummaryRules,
+): BatchTask | undefined {
   const isInRange = end - start >= BATCH_HEADER_BYTES && end - start <= rules.maxMessageBytes
   const sent = isInRange ? CODECS[attributesAt(source, start) & CODEC_MASK] : undefined
   if (sent === undefined || rules.recordFilter !== undefined) return undefined
   const codec = codecOf(rules, sent)
-  return sent === 'none' && codec === 'none' ? undefined : codec
+  if (sent === 'none' && codec === 'none') return undefined
+  return { start, end, codec, limitBytes: inflatedBytesMax(rules) }
+}
+
+function inflatedBytesMax({ maxMessageBytes }: SummaryRules): number {
+  return Math.min(2 * maxMessageBytes + INFLATED_SLACK_BYTES, INFLATED_BYTES_MAX)
+}
+
+/** With this error code, a Java producer splits the batch and sends the parts. */
+function rejectInflatedSize(verdict: BatchVerdict, rules: SummaryRules): false {
+  const message =
+    `The record batch decompresses to more than ${inflatedBytesMax(rules)} bytes, the limit of ` +
+    "32 MiB plus twice max.message.bytes. Lower the producer's batch size, or raise that setting"
+  return reject(verdict, MESSAGE_TOO_LARGE, message)
 }
 
 function codecOf(rules: SummaryRules, sent: Codec): Codec {
@@ -398,10 +417,17 @@ class BatchChecker {
   }
 
   /** Returns false if the records themselves must be examined. */
-  #takeSummary({ codec, minDelta, maxDelta, hasKeyless, recompressed }: BatchSummary): boolean {
+  #takeSummary(summary: BatchSummary): boolean {
     const end = this.#start + this.#verdict.sizeBytes
     // The topic's settings may have changed since the summary was requested.
-    if (codec !== summaryCodec(this.#source, this.#start, end, this.#rules)) return false
+    const task = taskOf(this.#source, this.#start, end, this.#rules)
+    if (task === undefined) return false
+    if (summary.recordBytes > task.limitBytes) {
+      rejectInflatedSize(this.#verdict, this.#rules)
+      return true
+    }
+    if (summary.codec !== task.codec) return false
+    const { codec, minDelta, maxDelta, hasKeyless, recompressed } = summary
     if (this.#isSuspect(hasKeyless, minDelta, maxDelta)) return false
     this.#setMaxTimestamp(maxDelta)
     if (recompressed === undefined) this.#correctTimestamps()
@@ -443,9 +469,9 @@ class BatchChecker {
   }
 
   #inflate(codec: Codec, bytes: Buffer): Buffer | undefined {
-    const most = 2 * this.#rules.maxMessageBytes + INFLATED_SLACK_BYTES
+    const most = inflatedBytesMax(this.#rules)
     try {
-      const records = decompressNew(codec, bytes, Math.min(most, INFLATED_BYTES_MAX))
+      const records = decompressNew(codec, bytes, most)
       this.#verdict.inflatedBytes = isReusedOutput(records) ? 0 : records.length
       this.#verdict.workBytes = CODEC_CALL_BYTES + records.length
       if (isReadableByAll(codec, bytes)) return records
@@ -458,8 +484,8 @@ class BatchChecker {
       if (!(error instanceof DecompressionError)) throw error
       this.#verdict.workBytes = most
       // In Kafka a decompression failure is an IOException, which has no specific error code.
-      const code = error.fault === 'corrupt' ? UNKNOWN_SERVER_ERROR : INVALID_RECORD
-      reject(this.#verdict, code, error.message)
+      if (error.fault === 'corrupt') reject(this.#verdict, UNKNOWN_SERVER_ERROR, error.message)
+      else rejectInflatedSize(this.#verdict, this.#rules)
     }
     return undefined
   }

@@ -9,7 +9,7 @@ import { assert } from '../../assert.ts'
 import { ownRequire } from '../../real/modules.ts'
 import { DecompressionError } from './decompression-error.ts'
 import { isKeptZstdOutput } from './libzstd.ts'
-import { decodeLz4, encodeLz4, isPlainLz4 } from './lz4-frame.ts'
+import { decodeLz4, encodeLz4, fullLz4BlockBytes, isPlainLz4 } from './lz4-frame.ts'
 import * as portable from './portable-blocks.ts'
 import { decodeZstdFrames, storeZstd, withoutChecksum, zstdFrames } from './zstd.ts'
 
@@ -115,7 +115,7 @@ export function decompress(codec: Codec, bytes: Uint8Array, limitBytes: number):
       if (bytes.length > limitBytes) throw tooLarge(codec, limitBytes)
       return asBuffer(bytes)
     case 'gzip':
-      return decodeGzip(bytes, limitBytes)
+      return decodeGzip(asBuffer(bytes), limitBytes)
     case 'snappy':
       return decodeSnappy(asBuffer(bytes), limitBytes)
     case 'lz4':
@@ -133,6 +133,22 @@ export function decompressNew(codec: Codec, bytes: Uint8Array, limitBytes: numbe
   if (codec === 'lz4') return decodeLz4(asBuffer(bytes), limitBytes, decodeLz4Natively)
   if (codec !== 'zstd') return decompress(codec, bytes, limitBytes)
   return decodeZstdFrames(zstdFrames(bytes, limitBytes), limitBytes)
+}
+
+/**
+ * Estimates the decompressed size from the framing alone. Returns 0 for invalid input, and for
+ * snappy, which cannot expand much more than ordinary records do.
+ */
+export function estimateExpanded(codec: Codec, bytes: Buffer): number {
+  try {
+    if (codec === 'gzip') return declaredGzipBytes(bytes)
+    if (codec === 'lz4') return fullLz4BlockBytes(bytes)
+    if (codec !== 'zstd') return 0
+    return zstdFrames(bytes, Infinity).reduce((sum, frame) => sum + frame.estimatedBytes, 0)
+  } catch (error) {
+    if (!(error instanceof DecompressionError)) throw error
+    return 0
+  }
 }
 
 /** Whether a result of `decompressNew` leaves nothing to garbage-collect. */
@@ -177,15 +193,16 @@ function encodeGzip(bytes: Uint8Array, level: number | undefined): Buffer {
   return zlib.gzipSync(bytes, level === undefined ? tables : { ...tables, level })
 }
 
-function decodeGzip(bytes: Uint8Array, limitBytes: number): Buffer {
+/** The last four bytes hold the uncompressed size of the last gzip member. */
+function declaredGzipBytes(bytes: Buffer): number {
   if (bytes.length < GZIP_BYTES_MIN)
     throw new DecompressionError('corrupt', 'gzip: truncated input')
-  // The last four bytes hold the uncompressed size of the last gzip member. Using it as zlib's
-  // chunk size saves a copy if it is correct, and wastes at most one chunk if it is not.
-  const end = bytes.length
-  const declared =
-    bytes[end - 4]! | (bytes[end - 3]! << 8) | (bytes[end - 2]! << 16) | (bytes[end - 1]! << 24)
-  const hint = Math.min(declared >>> 0, bytes.length * GZIP_EXPANSION_MAX, limitBytes)
+  return Math.min(bytes.readUInt32LE(bytes.length - 4), bytes.length * GZIP_EXPANSION_MAX)
+}
+
+function decodeGzip(bytes: Buffer, limitBytes: number): Buffer {
+  // As zlib's chunk size, the declared size saves a copy, or wastes one chunk if it is wrong.
+  const hint = Math.min(declaredGzipBytes(bytes), limitBytes)
   const chunkSize = Math.max(CHUNK_BYTES_MIN, Math.min(hint + 1, CHUNK_BYTES_MAX))
   const maxOutputLength = Math.max(1, limitBytes) // zlib rejects 0
   let output: Buffer

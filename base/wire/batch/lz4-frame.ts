@@ -62,15 +62,25 @@ export function decodeLz4(bytes: Buffer, limitBytes: number, native: NativeDecod
  */
 export function isPlainLz4(bytes: Buffer): boolean {
   if (bytes.length < 7 || ((bytes[4] ?? 0) & 0x20) === 0) return false
+  return scanFrame(bytes).end === bytes.length
+}
+
+/** Returns the capacity of all blocks of a frame but the last. Throws DecompressionError. */
+export function fullLz4BlockBytes(bytes: Buffer): number {
+  return Math.min(scanFrame(bytes).fullBytes, bytes.length * EXPANSION_MAX)
+}
+
+/** `end` is -1 if the first frame has no end mark. */
+function scanFrame(bytes: Buffer): { end: number; fullBytes: number } {
   const frame = readFrame(bytes, 0)
-  let at = frame.blocksAt
-  while (at + 4 <= bytes.length) {
+  let fullBytes = -frame.blockBytesMax
+  for (let at = frame.blocksAt; at + 4 <= bytes.length; fullBytes += frame.blockBytesMax) {
     const word = bytes.readUInt32LE(at)
     at += 4
-    if (word === 0) return at + (frame.hasContentChecksum ? 4 : 0) === bytes.length
+    if (word === 0) return { end: at + (frame.hasContentChecksum ? 4 : 0), fullBytes }
     at += (word % STORED_BIT) + (frame.hasBlockChecksum ? 4 : 0)
   }
-  return false
+  return { end: -1, fullBytes }
 }
 
 class Decoder {

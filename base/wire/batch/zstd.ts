@@ -20,6 +20,8 @@ const COMPRESSED = 2
 export interface ZstdFrame {
   readonly bytes: Uint8Array
   readonly declaredBytes: number | undefined
+  /** The declared size, or else the capacity of all blocks but the last. */
+  readonly estimatedBytes: number
   readonly hasChecksum: boolean
   /** The frame has a compressed block without content, which only streaming decoders accept. */
   readonly hasEmptyBlock: boolean
@@ -84,7 +86,7 @@ function readFrame(source: Uint8Array, start: number): ZstdFrame {
   const header = readFrameHeader(source, start + DESCRIPTOR_AT, source.length)
   const { declaredBytes, hasChecksum } = header
   let hasEmptyBlock = false
-  for (let at = header.blocksAt; at + 3 <= source.length; ) {
+  for (let at = header.blocksAt, count = 0; at + 3 <= source.length; count++) {
     const block = readLittle(source, at, 3)
     const kind = (block >> 1) & 3
     hasEmptyBlock ||= kind === COMPRESSED && block >> 3 === 0
@@ -92,7 +94,9 @@ function readFrame(source: Uint8Array, start: number): ZstdFrame {
     if ((block & 1) === 0) continue
     const end = at + (hasChecksum ? CHECKSUM_BYTES : 0)
     if (end > source.length) break
-    return { bytes: source.subarray(start, end), declaredBytes, hasChecksum, hasEmptyBlock }
+    const bytes = source.subarray(start, end)
+    const estimatedBytes = declaredBytes ?? count * BLOCK_BYTES_MAX
+    return { bytes, declaredBytes, estimatedBytes, hasChecksum, hasEmptyBlock }
   }
   throw corrupt('truncated frame')
 }

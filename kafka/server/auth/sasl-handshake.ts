@@ -27,23 +27,14 @@ import type { Infer, Struct } from '../../../base/wire/schema.ts'
 import { saslHandshake } from '../../api/17-sasl-handshake.ts'
 import { saslAuthenticate } from '../../api/36-sasl-authenticate.ts'
 import type { Api } from '../../api/define.ts'
-import { ANONYMOUS, DENY_ALL } from '../../client-permissions.ts'
-import { API_VERSIONS, encode, type Peer } from '../api-dispatch.ts'
-import { guessProtocol, KafkaConnection, shortClientId } from '../connection.ts'
+import { encode } from '../api-dispatch.ts'
+import { type Arrival, ConnectedClient } from '../connected-client.ts'
+import { KafkaConnection } from '../connection.ts'
 import type { ServerDeps } from '../deps.ts'
-import type { ManagedConnection } from '../managed-connection.ts'
-import type { CloseReason } from '../probe.ts'
-import { Ticket } from '../ticket.ts'
+import { guessProtocol } from '../frames.ts'
+import type { CloseReason, ManagedConnection } from '../managed-connection.ts'
+import { API_VERSIONS, Ticket } from '../ticket.ts'
 import { logUnavailable, type SaslListener, SaslSession } from './sasl-session.ts'
-
-export interface SaslConnectionOptions {
-  readonly connectionId: number
-  readonly listener: string
-  readonly connection: Connection
-  readonly deps: ServerDeps
-  readonly logins: SaslListener
-  onGone(connection: ManagedConnection): void
-}
 
 /** Limit on unprocessed bytes from an unauthenticated client. */
 const HELD_BYTES_MAX = 64 * 1024
@@ -54,18 +45,17 @@ const AUTHENTICATION_TIMEOUT_MS = 30_000
 /** Delays the close: kafka-python drops an error response that arrives together with it. */
 const LINGER_MS = 1000
 
-export class SaslConnection implements ConnectionHandler, ManagedConnection, Peer {
-  readonly connectionId: number
-  readonly listener: string
-  readonly clientHost: string
-  readonly principal = ANONYMOUS
-  readonly permissions = DENY_ALL
-  readonly #options: SaslConnectionOptions
+export class SaslConnection implements ConnectionHandler, ManagedConnection {
+  readonly #deps: ServerDeps
+  readonly #arrival: Arrival
+  readonly #socket: Connection
+  readonly #logins: SaslListener
+  readonly #anonymous: ConnectedClient
   readonly #deadline: Timer
   #throttle: Timer | undefined
   #linger: Timer | undefined
   /** Takes over after authentication. */
-  #client: KafkaConnection | undefined
+  #served: KafkaConnection | undefined
   #held = Buffer.alloc(0)
   #heldBytes = 0
   #requests = 0
@@ -77,15 +67,14 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
   #lifetimeMs = 0
   /** True after SaslHandshake v0, when SASL messages have no request header. */
   #isBare = false
-  #clientId: string | undefined
-  #software: readonly [name: string, version: string] | undefined
 
-  constructor(options: SaslConnectionOptions) {
-    this.#options = options
-    this.connectionId = options.connectionId
-    this.listener = options.listener
-    this.clientHost = options.connection.remoteAddress
-    this.#deadline = options.deps.clock.after(AUTHENTICATION_TIMEOUT_MS, () => {
+  constructor(deps: ServerDeps, arrival: Arrival, logins: SaslListener) {
+    this.#deps = deps
+    this.#arrival = arrival
+    this.#socket = arrival.connection
+    this.#logins = logins
+    this.#anonymous = new ConnectedClient(deps, arrival)
+    this.#deadline = deps.clock.after(AUTHENTICATION_TIMEOUT_MS, () => {
       this.#reject('denied', 'authentication timed out')
     })
   }
@@ -93,18 +82,18 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
   // Socket events
 
   get readBytesMax(): number {
-    return this.#client?.readBytesMax ?? HELD_BYTES_MAX
+    return this.#served?.readBytesMax ?? HELD_BYTES_MAX
   }
 
   onBytes(slab: Buffer, start: number, end: number): void {
-    if (this.#client !== undefined) {
-      this.#client.onBytes(slab, start, end)
+    if (this.#served !== undefined) {
+      this.#served.onBytes(slab, start, end)
       return
     }
     if (this.#closeReason !== undefined) return
-    this.#options.deps.probe.bytesIn += end - start
+    this.#deps.probe.bytesIn += end - start
     if (this.#heldBytes + end - start > HELD_BYTES_MAX) {
-      this.#reject('malformed', this.#guess(slab, start) ?? 'too much data before authentication')
+      this.#reject('malformed', guessProtocol(slab, start) ?? 'too much data before authentication')
       return
     }
     this.#hold(slab, start, end)
@@ -112,24 +101,20 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
   }
 
   onDrain(): void {
-    this.#client?.onDrain()
+    this.#served?.onDrain()
   }
 
   onClose(error: Error | undefined): void {
     this.#deadline.cancel()
     this.#throttle?.cancel()
     this.#linger?.cancel()
-    if (this.#client !== undefined) {
-      this.#client.onClose(error)
+    if (this.#served !== undefined) {
+      this.#served.onClose(error)
       return
     }
     this.#closeReason ??= error === undefined ? 'client' : 'broken'
-    this.#options.deps.probe.onRejected(this.listener, this.#closeReason)
-    this.#options.onGone(this)
-  }
-
-  onSoftware(name: string, version: string): void {
-    this.#software = [name, version]
+    this.#deps.probe.onRejected(this.#arrival.listener, this.#closeReason)
+    this.#arrival.onGone()
   }
 
   // Frames
@@ -147,12 +132,12 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
   }
 
   #proceed(): void {
-    while (!this.#isBusy && this.#closeReason === undefined && this.#client === undefined) {
+    while (!this.#isBusy && this.#closeReason === undefined && this.#served === undefined) {
       if (this.#heldBytes < SIZE_BYTES) return
       const sizeBytes = this.#held.readInt32BE(0)
       if (sizeBytes < 0 || sizeBytes > HELD_BYTES_MAX - SIZE_BYTES) {
         const message = 'invalid request size before authentication'
-        this.#reject('malformed', this.#guess(this.#held, 0) ?? message)
+        this.#reject('malformed', guessProtocol(this.#held, 0) ?? message)
         return
       }
       const frameEnd = SIZE_BYTES + sizeBytes
@@ -162,11 +147,6 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
       this.#heldBytes -= frameEnd
       this.#onFrame(frame)
     }
-  }
-
-  #guess(buffer: Buffer, at: number): string | undefined {
-    const guess = guessProtocol(buffer, at)
-    return guess === undefined ? undefined : `received ${guess}`
   }
 
   #onFrame(frame: Buffer): void {
@@ -190,20 +170,20 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
       this.#reject('malformed', `malformed request before authentication (${error.message})`)
       return
     }
-    this.#options.deps.logger.error('Unexpected error during authentication', {
+    this.#deps.logger.error('Unexpected error during authentication', {
       event: 'sasl.authentication_error',
-      remote: this.#options.connection.remote,
+      remote: this.#socket.remote,
       error: stackOf(error),
     })
     this.close('failed')
   }
 
   #onRequest(frame: Buffer): void {
-    const { clock, slow } = this.#options.deps
+    const { clock, slow } = this.#deps
     const header = new FrameHeader()
     header.parse(frame, 0, frame.length)
     const { apiKey, apiVersion } = header
-    this.#clientId = shortClientId(header, frame)
+    this.#anonymous.onRequest(header, frame, clock.monotonicMs())
     const ticket = new Ticket()
     ticket.apiKey = apiKey
     ticket.apiVersion = apiVersion
@@ -212,8 +192,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
     ticket.requestBytes = SIZE_BYTES + frame.length
     const api = slow.find(apiKey)
     if (api?.key === API_VERSIONS && this.#exchange === undefined) {
-      if (api.serves(apiVersion)) void slow.prepare(api, ticket, frame, this)()
-      else slow.refuseApiVersions(ticket)
+      void slow.prepare(api, ticket, frame, this.#anonymous)()
       this.#send(ticket)
     } else if (api === saslHandshake && api.serves(apiVersion) && this.#exchange === undefined) {
       this.#begin(ticket, messageOf(saslHandshake, header, frame).mechanism)
@@ -231,8 +210,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
   // Authentication
 
   #begin(ticket: Ticket, name: string): void {
-    const { logins } = this.#options
-    const { mechanisms } = logins.deps
+    const { mechanisms } = this.#logins.deps
     if (!isMechanism(name) || !mechanisms.includes(name)) {
       encode(saslHandshake, ticket, { errorCode: UNSUPPORTED_SASL_MECHANISM, mechanisms })
       this.#send(ticket)
@@ -242,7 +220,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
       return
     }
     this.#mechanism = name
-    this.#exchange = logins.exchangeOf(name)
+    this.#exchange = this.#logins.exchangeOf(name)
     this.#isBare = ticket.apiVersion === 0
     encode(saslHandshake, ticket, { errorCode: NONE, mechanisms })
     this.#send(ticket)
@@ -255,11 +233,11 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
       return
     }
     this.#isBusy = true
-    this.#options.connection.pause()
+    this.#socket.pause()
     const done = (made: Step) => {
       if (this.#closeReason !== undefined) return
       this.#isBusy = false
-      this.#options.connection.resume()
+      this.#socket.resume()
       this.#onStep(made, answer)
       this.#proceed()
     }
@@ -268,14 +246,13 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
 
   #onStep(step: Step, answer: (step: Step) => void): void {
     if (step.kind === 'refused') {
-      const { logins, deps, connection } = this.#options
-      const retriable = logins.retriableReason(this.#mechanism!, step)
+      const retriable = this.#logins.retriableReason(this.#mechanism!, step)
       this.#noteRejection('SASL_AUTHENTICATION_FAILED')
       if (retriable === undefined) this.#logFailure(step.reason)
-      else logUnavailable(deps.logger, connection.remote, retriable)
+      else logUnavailable(this.#deps.logger, this.#socket.remote, retriable)
       this.#isBusy = true
       // Delay each failure to slow down password guessing.
-      this.#options.deps.clock.after(this.#options.deps.options.failedLoginDelayMs, () => {
+      this.#deps.clock.after(this.#deps.options.failedLoginDelayMs, () => {
         if (this.#closeReason !== undefined) return
         if (retriable !== undefined) {
           this.close('limit')
@@ -290,7 +267,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
       answer(step)
       return
     }
-    const session = new SaslSession(this.#options.logins, this.#mechanism!, step)
+    const session = new SaslSession(this.#logins, this.#mechanism!, step)
     this.#lifetimeMs = session.lifetimeMs
     answer(step)
     this.#handOver(session)
@@ -317,54 +294,44 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
     if (step.kind === 'refused') return
     const size = Buffer.alloc(SIZE_BYTES)
     size.writeInt32BE(step.answer.length)
-    this.#options.connection.write([size, step.answer])
+    this.#socket.write([size, step.answer])
   }
 
   #handOver(session: SaslSession): void {
     this.#deadline.cancel()
-    const { connectionId, listener, connection, deps } = this.#options
-    const client = new KafkaConnection({
-      connectionId,
-      listener,
-      connection,
-      deps,
-      principal: `User:${session.user}`,
-      session,
-      onGone: () => this.#options.onGone(this),
-    })
-    this.#client = client
+    const principal = `User:${session.user}`
+    const served = new KafkaConnection(this.#deps, { ...this.#arrival, principal, session })
+    this.#served = served
     this.#exchange = undefined
-    if (this.#software !== undefined) client.onSoftware(...this.#software)
+    served.client.onSoftware(this.#anonymous.software)
     const rest = this.#held.subarray(0, this.#heldBytes)
     this.#held = Buffer.alloc(0)
-    if (rest.length > 0) client.onBytes(rest, 0, rest.length)
+    if (rest.length > 0) served.onBytes(rest, 0, rest.length)
   }
 
   #send(ticket: Ticket): void {
-    const { connection, deps } = this.#options
+    const { probe, clock } = this.#deps
     const { buffer } = ticket.chunk!
-    deps.probe.onReceived(ticket)
-    deps.probe.bytesOut += ticket.end - ticket.start
-    deps.probe.onAnswered(ticket, deps.clock.monotonicMs())
-    connection.write([buffer.subarray(ticket.start, ticket.end)])
+    probe.onReceived(ticket)
+    probe.bytesOut += ticket.end - ticket.start
+    probe.onAnswered(ticket, clock.monotonicMs())
+    this.#socket.write([buffer.subarray(ticket.start, ticket.end)])
   }
 
   // Closing
 
   #noteRejection(cause: string): void {
-    const { probe, clock } = this.#options.deps
-    const client = { clientId: this.#clientId, claimedUser: this.#exchange?.claimedUser }
-    const rejection = { cause, host: this.clientHost, ...client }
-    const counters = probe.apis[saslAuthenticate.key]
-    if (probe.rejections.add(rejection, clock.monotonicMs()) && counters) counters.rejected++
+    const counters = this.#deps.probe.apis[saslAuthenticate.key]
+    const rejection = { cause, claimedUser: this.#exchange?.claimedUser }
+    if (this.#anonymous.noteRejection(rejection) && counters) counters.rejected++
   }
 
   #logFailure(reason: string): void {
-    this.#options.deps.logger.warn('SASL authentication failed', {
+    this.#deps.logger.warn('SASL authentication failed', {
       event: 'sasl.authentication_failed',
       audit: 'login',
-      remote: this.#options.connection.remote,
-      listener: this.listener,
+      remote: this.#socket.remote,
+      listener: this.#arrival.listener,
       mechanism: this.#mechanism,
       reason,
     })
@@ -373,53 +340,41 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
   /** Closes gracefully after flushing. The deadline still applies if the client does not leave. */
   #end(): void {
     this.#closeReason = 'denied'
-    const { connection, deps } = this.#options
-    this.#linger = deps.clock.after(LINGER_MS, () => connection.end())
+    this.#linger = this.#deps.clock.after(LINGER_MS, () => this.#socket.end())
   }
 
-  #reject(reason: CloseReason, message: string, fields: Record<string, unknown> = {}): void {
-    if (this.#closeReason === undefined) {
-      const { remote } = this.#options.connection
-      const { listener } = this
-      this.#options.deps.logger.warn(`Connection closed: ${message}`, {
-        event: 'connection.closed',
-        closeReason: reason,
-        remote,
-        listener,
-        ...fields,
-      })
-    }
+  #reject(reason: CloseReason, message: string, fields?: Record<string, unknown>): void {
+    if (this.#closeReason === undefined) this.#anonymous.onRejected(reason, message, fields)
     this.close(reason)
   }
 
   throttle(waitMs: number): void {
-    const { connection, deps } = this.#options
     this.#isBusy = true
-    connection.pause()
-    this.#throttle = deps.clock.after(waitMs, () => {
+    this.#socket.pause()
+    this.#throttle = this.#deps.clock.after(waitMs, () => {
       if (this.#closeReason !== undefined) return
       this.#isBusy = false
-      connection.resume()
+      this.#socket.resume()
       this.#proceed()
     })
   }
 
   sweep(nowMs: number): void {
-    this.#client?.sweep(nowMs)
+    this.#served?.sweep(nowMs)
   }
 
-  drain(): void {
-    if (this.#client === undefined) this.close('stopping')
-    else this.#client.drain()
+  drain(reason: CloseReason): void {
+    if (this.#served === undefined) this.close(reason)
+    else this.#served.drain(reason)
   }
 
   close(reason: CloseReason): void {
-    if (this.#client !== undefined) {
-      this.#client.close(reason)
+    if (this.#served !== undefined) {
+      this.#served.close(reason)
       return
     }
     this.#closeReason ??= reason
-    this.#options.connection.destroy()
+    this.#socket.destroy()
   }
 }
 

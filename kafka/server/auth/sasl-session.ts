@@ -33,7 +33,7 @@ import {
 } from '../../../base/wire/errors.ts'
 import type { Reauthentication, ReauthenticationResult } from '../../api/reauthentication.ts'
 import type { UsersPort } from '../../control.ts'
-import { API_VERSIONS } from '../api-dispatch.ts'
+import { API_VERSIONS } from '../ticket.ts'
 
 export interface SaslListenerDeps {
   readonly clock: Clock

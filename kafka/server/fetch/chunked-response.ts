@@ -13,7 +13,7 @@ import { writeInt32 } from '../../../base/wire/batch/batch-layout.ts'
 import type { PartitionPort } from '../../broker.ts'
 import type { ConnectionBufferPool } from '../memory.ts'
 import { Chunk } from '../response-writer.ts'
-import type { ResponseChunk, Ticket } from '../ticket.ts'
+import type { ResponseChunk, Ticket, TicketOwner } from '../ticket.ts'
 import type { ColdRead, ColdReads, RecordRange } from './cold-reads.ts'
 import { countRecords, reportUnreadable } from './fetch-response.ts'
 import { readStartOf, type SharedReads } from './shared-reads.ts'
@@ -40,19 +40,12 @@ export interface PartedRecords extends RecordRange {
   readonly at: number
 }
 
-export interface PartedOwner {
-  /** True while the socket is congested. `ticket.onWritable` is called when it drains. */
-  readonly isCongested: boolean
-  /** Called when a part has been added to `ticket.parts`. */
-  onPart(): void
-}
-
 export interface PartedOptions {
   readonly clock: Clock
   readonly pool: ConnectionBufferPool
   readonly coldReads: ColdReads
   readonly sharedReads: SharedReads
-  readonly owner: PartedOwner
+  readonly owner: TicketOwner
   /** Holds the response as encoded without records. */
   readonly ticket: Ticket
   readonly records: readonly PartedRecords[]
@@ -149,10 +142,10 @@ export class ChunkedResponse {
       const piece = { chunk, start: 0, end: range.sizeBytes }
       ticket.parts.push(piece)
       count(partition, piece)
-      sharedReads.note(partition, place, piece, owner)
+      sharedReads.note(partition, place, piece, owner.client)
       if (plan.isCold) this.#continued.push(cold)
     }
-    if (ticket.parts.length > before) owner.onPart()
+    if (ticket.parts.length > before) owner.send()
   }
 
   /** Called when the socket is no longer congested. */
@@ -323,7 +316,7 @@ export class ChunkedResponse {
     }
     const piece = { chunk, start: at, end: at + sizeBytes }
     count(partition, piece)
-    this.#options.sharedReads.note(partition, place, piece, this.#options.owner)
+    this.#options.sharedReads.note(partition, place, piece, this.#options.owner.client)
   }
 
   #fail(partition: PartitionPort): void {

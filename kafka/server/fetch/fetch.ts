@@ -21,7 +21,7 @@ import {
 } from '../../../base/wire/errors.ts'
 import { EMPTY_ARRAY, type Reader } from '../../../base/wire/reader.ts'
 import type { DataPort, DataWaiter, Isolation, PartitionPort } from '../../broker.ts'
-import { type ClientPermissions, DENY_ALL } from '../../client-permissions.ts'
+import { DENY_ALL } from '../../client-permissions.ts'
 import type { DeadlineWheel } from '../deadlines.ts'
 import { LeaderHints } from '../leader-hints.ts'
 import type { ConnectionBufferPool, MemoryWaiter } from '../memory.ts'
@@ -29,13 +29,8 @@ import type { ServerProbe } from '../probe.ts'
 import type { HotRequest } from '../produce/produce.ts'
 import type { ClientAccount } from '../quotas.ts'
 import { ResponseWriter } from '../response-writer.ts'
-import { Ticket, type TicketOwner } from '../ticket.ts'
-import {
-  ChunkedResponse,
-  PARTED_FROM_BYTES,
-  type PartedOwner,
-  type PartedRecords,
-} from './chunked-response.ts'
+import { FETCH, Ticket, type TicketOwner } from '../ticket.ts'
+import { ChunkedResponse, PARTED_FROM_BYTES, type PartedRecords } from './chunked-response.ts'
 import type { ColdReads } from './cold-reads.ts'
 import { FetchEntries, FetchEntry } from './fetch-entries.ts'
 import { FetchPlanner, KEPT_ENTRIES, type PlanLimits } from './fetch-plan.ts'
@@ -174,7 +169,6 @@ class FetchTicket extends Ticket implements DataWaiter, MemoryWaiter, SessionUse
   }
 }
 
-const FETCH = 1
 /** Responses up to this size share a chunk. */
 const SMALL_BYTES = 4096
 /** Under memory pressure, a response shrinks to this size before it waits for memory. */
@@ -191,15 +185,6 @@ const ENTRY_BYTES = 96
 /** Writes the partition at position `i` of a response. Returns true if it has records. */
 type WriteEntry = (to: FetchEncoder, frame: ResponseFrame, entry: FetchEntry, i: number) => boolean
 const writeWithRecords: WriteEntry = (to, frame, entry) => to.partition(frame, entry) > 0
-
-export interface FetchOwner extends TicketOwner, PartedOwner {
-  readonly permissions: ClientPermissions
-  accept(ticket: Ticket): void
-  /** Mutes the connection for the throttle time. */
-  throttle(waitMs: number): void
-  /** Called when a partly sent response cannot be completed. */
-  onTorn(): void
-}
 
 export interface FetchDeps {
   readonly data: DataPort
@@ -236,7 +221,8 @@ export class FetchHandler implements Flushable, FetchTicketListener {
   }
 
   /** `reader` must be positioned after the header. Throws WireError before changing any state. */
-  accept(owner: FetchOwner, hot: HotRequest, reader: Reader): void {
+  accept(owner: TicketOwner, hot: HotRequest, reader: Reader): void {
+    const { permissions, account } = owner.client
     const request = this.#request
     request.check(reader, hot.apiVersion)
     const ticket = this.#free.pop() ?? new FetchTicket(this)
@@ -244,16 +230,14 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     ticket.receivedMs = hot.receivedMs
     ticket.requestBytes = hot.requestBytes
     ticket.heapBytes = request.partitionCount * ENTRY_BYTES
-    ticket.permissions = owner.permissions
+    ticket.permissions = permissions
     ticket.isFull = false
     ticket.usesTopicIds = request.usesTopicIds
     ticket.isolation = request.isCommitted ? 'committed' : 'uncommitted'
     ticket.rack = request.rack
     ticket.maxBytes = Math.min(Math.max(0, request.maxBytes), this.#deps.fetchBytesMax)
-    ticket.account = hot.account
-    if (hot.account !== undefined) {
-      ticket.maxBytes = Math.min(ticket.maxBytes, hot.account.fetchBytesMax)
-    }
+    ticket.account = account
+    if (account !== undefined) ticket.maxBytes = Math.min(ticket.maxBytes, account.fetchBytesMax)
     ticket.minBytes = Math.min(request.minBytes, ticket.maxBytes)
     ticket.waitsUntilMs = hot.receivedMs + Math.max(0, request.maxWaitMs)
     ticket.isDue = request.maxWaitMs <= 0
@@ -377,7 +361,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
       usesTopicIds: ticket.usesTopicIds,
       isolation: ticket.isolation,
       rack: ticket.rack,
-      listener: ticket.owner!.listener,
+      listener: ticket.owner!.client.listener,
       maxBytes: ticket.maxBytes,
       isIncremental: ticket.session !== undefined,
       watch: ticket.session?.watch,
@@ -434,7 +418,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     ticket.chargedBytes = waitMs === 0 ? this.#planner.responseBytes : 0
     if (waitMs === 0) return false
     this.#respondEmpty(ticket, { ...this.#frame(ticket), throttleMs: waitMs })
-    ;(ticket.owner as FetchOwner).throttle(waitMs)
+    ticket.owner!.throttle(waitMs)
     return true
   }
 
@@ -494,7 +478,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     return {
       version: ticket.apiVersion,
       correlationId: ticket.correlationId,
-      listener: ticket.owner!.listener,
+      listener: ticket.owner!.client.listener,
       isolation: ticket.isolation,
       mayFollow: ticket.rack !== '',
       error,
@@ -538,7 +522,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
       pool,
       coldReads,
       sharedReads,
-      owner: ticket.owner as FetchOwner,
+      owner: ticket.owner!,
       ticket,
       records,
       onUnreadable: (partition) => this.#streamFailedAtMs.set(partition, clock.monotonicMs()),
@@ -602,10 +586,9 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     this.#enter(ticket, 'ready')
     ticket.parted = undefined
     ticket.dropChunk()
-    // If a partly sent response cannot be completed, `onTorn` closes the connection. That abandons
-    // this ticket, which completes it.
+    // Closing the connection abandons this ticket, which completes it.
     if (isWhole || ticket.isAbandoned) this.#finish(ticket)
-    else (ticket.owner as FetchOwner).onTorn()
+    else ticket.owner!.reject('failed', 'failed to read records for a partly sent response')
   }
 
   #largeEncoder(responseBytes: number): FetchEncoder {

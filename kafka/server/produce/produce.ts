@@ -19,8 +19,12 @@ import {
   writeInt16,
   writeInt64,
 } from '../../../base/wire/batch/batch-layout.ts'
-import type { BatchSummaries, BatchTask } from '../../../base/wire/batch/batch-summary.ts'
-import { isTransactionalBatch, summaryCodec } from '../../../base/wire/batch/batch-validation.ts'
+import {
+  type BatchSummaries,
+  type BatchTask,
+  costOfBatch,
+} from '../../../base/wire/batch/batch-summary.ts'
+import { isTransactionalBatch, taskOf } from '../../../base/wire/batch/batch-validation.ts'
 import {
   INVALID_RECORD,
   INVALID_REQUIRED_ACKS,
@@ -39,7 +43,6 @@ import type { TransactionsPort } from '../../control.ts'
 import { IdTable, TextTable } from '../interned.ts'
 import { LeaderHints } from '../leader-hints.ts'
 import type { ServerProbe } from '../probe.ts'
-import type { ClientAccount } from '../quotas.ts'
 import { ResponseTooLarge, type ResponseWriter } from '../response-writer.ts'
 import { Ticket, type TicketOwner } from '../ticket.ts'
 import { TransactionalAppends } from './transactional-appends.ts'
@@ -58,21 +61,12 @@ const UUID_BYTES = 16
 const BATCH_WORK_BYTES = 4 * 1024
 const ERROR_MESSAGE_CHARACTERS_MAX = 1000
 
-export interface ProduceOwner extends TicketOwner {
-  readonly permissions: ClientPermissions
-  accept(ticket: Ticket): void
-  /** Closes the connection, which is the only way to report an error with acks=0. */
-  closeAfterProduceError(): void
-}
-
 /** The header fields and context of a Produce or Fetch request. */
 export interface HotRequest {
   apiVersion: number
   correlationId: number
   receivedMs: number
   requestBytes: number
-  /** The client's quota account, or undefined if no quotas are configured. */
-  account: ClientAccount | undefined
   /** The throttle time for the response. */
   throttleMs: number
   /** What worker threads have found in the batches. */
@@ -165,13 +159,9 @@ export class ProduceHandler {
    * Returns the work in bytes beyond that of one uncompressed batch. `reader` must be positioned
    * after the header. Throws WireError before appending anything.
    */
-  accept(owner: ProduceOwner, request: HotRequest, reader: Reader): number {
-    this.#version = request.apiVersion
-    this.#isFlexible = request.apiVersion >= FLEXIBLE_SINCE
-    const bodyStart = reader.position
-    reader.allowElements(REQUEST_ELEMENTS_MAX)
+  accept(owner: TicketOwner, request: HotRequest, reader: Reader): number {
+    this.#useVersion(request.apiVersion)
     this.#check(reader)
-    reader.position = bodyStart
     reader.allowElements(REQUEST_ELEMENTS_MAX)
 
     const ticket = this.#free.pop() ?? new ProduceTicket(this.#free)
@@ -201,39 +191,65 @@ export class ProduceHandler {
     const error = ticket.error
     if (this.#probe.timesPhases()) ticket.localMs = this.#clock.monotonicMs()
     if (ticket.pending === 0) ticket.done()
-    if (!needsAnswer && error !== 0) owner.closeAfterProduceError()
+    // Closing the connection is the only way to report an error with acks=0.
+    if (!needsAnswer && error !== 0)
+      owner.reject('produce_error', 'a Produce request with acks=0 failed')
     return Math.max(0, this.#workBytes - BATCH_WORK_BYTES)
   }
 
   /**
-   * Lists the batches that a worker thread could summarize, with their positions from `frameStart`.
-   * `reader` must be positioned after the header. Throws WireError.
+   * Lists the batches that a worker thread could summarize, with their positions from `frameStart`,
+   * if they cost at least `worthBytes`. `reader` must be positioned after the header. Throws
+   * WireError.
    */
-  tasksOf(owner: ProduceOwner, version: number, reader: Reader, frameStart: number): BatchTask[] {
-    this.#version = version
-    this.#isFlexible = version >= FLEXIBLE_SINCE
-    const tasks: BatchTask[] = []
-    reader.allowElements(REQUEST_ELEMENTS_MAX)
-    const acks = this.#check(reader, (topic, index, start, end) => {
-      const rules = topic.partitions[index]?.writes.rules
-      const codec = rules && summaryCodec(reader.buffer, start, end, rules)
-      if (codec === undefined || !owner.permissions.allows('write', 'topic', topic.name)) return
-      tasks.push({ start: start - frameStart, end: end - frameStart, codec })
-    })
-    // With acks=0, the client may close its connection before a worker has finished.
-    return acks === 0 ? [] : tasks
+  tasksOf(
+    permissions: ClientPermissions,
+    version: number,
+    reader: Reader,
+    frameStart: number,
+    worthBytes: number,
+  ): BatchTask[] | undefined {
+    this.#useVersion(version)
+    return this.#check(reader) < worthBytes
+      ? undefined
+      : this.#listTasks(permissions, reader, frameStart, worthBytes)
   }
 
-  /** Validates every length in the request, and returns its `acks`. */
+  #listTasks(
+    permissions: ClientPermissions,
+    reader: Reader,
+    frameStart: number,
+    worthBytes: number,
+  ): BatchTask[] | undefined {
+    const tasks: BatchTask[] = []
+    let costBytes = 0
+    this.#check(reader, (topic, index, start, end) => {
+      const rules = topic.partitions[index]?.writes.rules
+      const task = rules && taskOf(reader.buffer, start, end, rules)
+      if (task === undefined || !permissions.allows('write', 'topic', topic.name)) return
+      tasks.push({ ...task, start: start - frameStart, end: end - frameStart })
+      costBytes += costOfBatch(reader.buffer, start, end)
+    })
+    return costBytes < worthBytes ? undefined : tasks
+  }
+
+  #useVersion(version: number): void {
+    this.#version = version
+    this.#isFlexible = version >= FLEXIBLE_SINCE
+  }
+
+  /** Validates every length in the request, without moving `reader`. Returns its batches' cost. */
   #check(
     reader: Reader,
     onBatch?: (topic: TopicPort, index: number, start: number, end: number) => void,
   ): number {
     const isFlexible = this.#isFlexible
+    const bodyStart = reader.position
+    reader.allowElements(REQUEST_ELEMENTS_MAX)
     const hasId = skipNullableText(reader, isFlexible) !== -1
     this.#hasTransactional = false
-    const acks = reader.int16()
-    reader.take(4)
+    let costBytes = 0
+    reader.take(6) // acks and timeout
     const topics = readCount(reader, isFlexible, 3)
     for (let t = 0; t < topics; t++) {
       let keyBytes = UUID_BYTES
@@ -251,6 +267,7 @@ export class ProduceHandler {
         if (length < -1) throw new WireError(`invalid records length ${length}`)
         if (length > 0) {
           const at = reader.take(length)
+          costBytes += costOfBatch(reader.buffer, at, at + length)
           if (topic !== undefined) onBatch!(topic, index, at, at + length)
           if (hasId && isTransactionalBatch(reader.buffer, at, at + length)) {
             this.#hasTransactional = true
@@ -265,7 +282,8 @@ export class ProduceHandler {
     if (reader.position !== reader.end) {
       throw new WireError(`${reader.end - reader.position} unexpected bytes after the request`)
     }
-    return acks
+    reader.position = bodyStart
+    return costBytes
   }
 
   #topicAt(buffer: Buffer, start: number, end: number): TopicPort | undefined {
@@ -275,7 +293,7 @@ export class ProduceHandler {
   }
 
   #respond(
-    owner: ProduceOwner,
+    owner: TicketOwner,
     reader: Reader,
     { receivedMs, throttleMs }: Readonly<HotRequest>,
   ): void {
@@ -293,16 +311,19 @@ export class ProduceHandler {
     this.#deadlineMs = receivedMs + Math.max(0, timeoutMs)
     this.#requestError = 0
     if (acks < -1 || acks > 1) this.#requestError = INVALID_REQUIRED_ACKS
-    const denial = this.#hasTransactional ? this.#denialOfId(owner.permissions, reader.buffer) : 0
+    const denial = this.#hasTransactional
+      ? this.#denialOfId(owner.client.permissions, reader.buffer)
+      : 0
 
     const topics = isFlexible ? reader.compactLength() : reader.int32()
     writer.length(topics, isFlexible)
     for (let t = 0; t < topics; t++) {
       this.#denial = denial
-      this.#topic(owner.permissions, reader)
+      this.#topic(owner.client.permissions, reader)
     }
     writer.int32(throttleMs)
-    if (this.#version >= LEADER_HINTS_SINCE) this.#hints.writeEndpoints(writer, owner.listener)
+    if (this.#version >= LEADER_HINTS_SINCE)
+      this.#hints.writeEndpoints(writer, owner.client.listener)
     else if (isFlexible) writer.int8(0)
   }
 

@@ -107,14 +107,14 @@ export class Fixture {
   readonly data = new FakeData()
   /** Each function ends a job of the worker threads. Only a partition with `rules` causes any. */
   readonly jobs: (() => void)[] = []
+  readonly workers: Workers = {
+    worthBytes: 1,
+    run: (work, bytes, input, done) => this.jobs.push(() => done(work.run(bytes, input))),
+  }
   readonly server: KafkaServer
 
   constructor(options: Partial<ServerOptions> = {}, apis?: readonly Api[], broker?: object) {
-    const { clock, turn, network, logger, data } = this
-    const workers: Workers = {
-      worthBytes: 1,
-      run: (work, bytes, input, done) => this.jobs.push(() => done(work.run(bytes, input))),
-    }
+    const { clock, turn, network, logger, data, workers } = this
     this.server = new KafkaServer(
       { clock, turn, network, logger, random: countingRandom(), workers },
       { data, cluster: {}, ...broker } as unknown as Broker,
