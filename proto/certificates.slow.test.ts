@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
-import { readFileSync, statSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { UserError } from '../base/errors.ts'
 import { realClock } from '../base/real/clock.ts'
@@ -17,7 +17,7 @@ import {
 } from './certificates.ts'
 import { CLUSTER_PULSE, CLUSTER_STATUS, METHODS } from './methods.ts'
 import { GrpcRpc } from './rpc.ts'
-import { TestAuthority, whyNoCertificates } from './testing/certificates.ts'
+import { TestAuthority } from './testing/certificates.ts'
 import { SUITE_METHODS } from './testing/suite-methods.ts'
 
 type Version = 'TLSv1.2' | 'TLSv1.3'
@@ -47,9 +47,7 @@ describe('proto/certificates', () => {
   })
 })
 
-const reason = whyNoCertificates()
-if (reason === undefined) certificateTests()
-else describe('proto/certificates', () => it(`has no certificates to test: ${reason}`))
+describe('proto/certificates of a CA', certificateTests)
 
 function certificateTests(): void {
   let authority: TestAuthority
@@ -61,16 +59,6 @@ function certificateTests(): void {
     two = authority.certificates(CLUSTER, 2)
   })
   after(() => authority.remove())
-
-  it('includes the host names that clients verify', () => {
-    const [file = ''] = authority
-      .run([authority.directory, CLUSTER, '7=*.example.com,10.0.0.1'])
-      .split('\n')
-    const certificate = new X509Certificate(readFileSync(file))
-    assert.deepEqual(identityIn(certificate.subjectAltName), { nodeId: 7, clusterId: CLUSTER })
-    assert.equal(certificate.checkHost('kafka.example.com'), '*.example.com')
-    assert.equal(certificate.checkIP('10.0.0.1'), '10.0.0.1')
-  })
 
   // Both ends share one identity, because the suite has no notion of nodes.
   rpcSuite('gRPC with certificates', () => ({
@@ -102,7 +90,6 @@ function readTests(authority: () => TestAuthority): void {
       assert.deepEqual(read.identity, { nodeId: 7, clusterId: CLUSTER })
       const days = (read.expiresAtMs - realClock.nowMs()) / 86_400_000
       assert.ok(days > 820 && days < 826)
-      assert.equal(statSync(own).mode & 0o077, 0, 'for nobody else')
     })
 
     it('are rejected with advice on what to do', () => {
@@ -139,7 +126,7 @@ function readTests(authority: () => TestAuthority): void {
     it('expire with the first CA that they depend on', () => {
       const ca = new TestAuthority()
       try {
-        ca.run([ca.directory, CLUSTER, '1'], { DAYS: '9000' })
+        ca.make(CLUSTER, 1, 9000)
         const pem = readFileSync(join(ca.directory, 'node-1.pem'), 'utf8')
         const authorities = readFileSync(join(ca.directory, 'ca.pem'), 'utf8')
         const caEndMs = Date.parse(new X509Certificate(authorities).validTo)
@@ -159,21 +146,6 @@ function readTests(authority: () => TestAuthority): void {
       } finally {
         ca.remove()
       }
-    })
-
-    it('are generated only for valid names', () => {
-      const { directory } = authority()
-      for (const args of [
-        [],
-        [directory, CLUSTER],
-        [directory, 'a b', '1'],
-        [directory, CLUSTER, 'x'],
-        [directory, CLUSTER, '1', ''],
-      ]) {
-        assert.throws(() => authority().run(args), /^Error: certs.sh: /, args.join(' '))
-      }
-      const empty = { PATH: join(directory, 'empty') }
-      assert.throws(() => authority().run([directory, CLUSTER, '1'], empty))
     })
 
     const keyOf = () => readFileSync(join(authority().directory, 'ca.key'), 'utf8')

@@ -3,18 +3,15 @@ import assert from 'node:assert/strict'
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { skip } from '../../base/testing/skip.ts'
 import { AUTHORIZER } from '../../kafka/config/security.ts'
-import { TestAuthority, whyNoCertificates } from '../../proto/testing/certificates.ts'
+import { TestAuthority } from '../../proto/testing/certificates.ts'
 import { failedStart, propertiesOf } from '../../tools/rig/nodes.ts'
 
 const CLUSTER = 'Zm9vYmFyYmF6cXV4cXV1eA'
 const OTHER = 'b3RoZXJvdGhlcm90aGVybw'
 
 describe('operations/certificates', () => {
-  it('fails to start with invalid certificates, and explains the fix', async function () {
-    const reason = whyNoCertificates()
-    if (reason !== undefined) skip(this, reason)
+  it('fails to start with invalid certificates, and explains the fix', async () => {
     const root = mkdtempSync(join(tmpdir(), 'odradek-operations-'))
     const authority = new TestAuthority()
     const stranger = new TestAuthority()

@@ -12,7 +12,7 @@ import { type HttpOptions, httpTransport } from '../../libraries/schemas/http-tr
 import { RestClient } from '../../libraries/schemas/rest-client.ts'
 import type { Format } from '../../libraries/schemas/schema.ts'
 import { avro, schemaRegistry } from '../../libraries/schemas/schemas.ts'
-import { TestAuthority, whyNoCertificates } from '../../proto/testing/certificates.ts'
+import { TestAuthority } from '../../proto/testing/certificates.ts'
 import {
   configure,
   type RegistryGroup,
@@ -31,11 +31,7 @@ const repeated = (count: number, item: (at: number) => string) =>
   Array.from({ length: count }, (_, at) => item(at))
 
 function securedSettings(authority: TestAuthority, tokens: TokenLogin): Record<string, string> {
-  authority.run([authority.directory, CLUSTER, '1=127.0.0.1'])
-  const files = {
-    own: join(authority.directory, 'node-1.pem'),
-    authority: join(authority.directory, 'ca.pem'),
-  }
+  const files = authority.make(CLUSTER, 1)
   const publish = (keySet: string) => {
     writeFileSync(join(authority.directory, 'keys.json'), keySet)
     return pathToFileURL(join(authority.directory, 'keys.json')).href
@@ -58,9 +54,7 @@ function securedSettings(authority: TestAuthority, tokens: TokenLogin): Record<s
 }
 
 describe('operations/schema-registry: a secured node', () => {
-  it('uses TLS, passwords, tokens, ACLs and the audit log', async function () {
-    const reason = whyNoCertificates()
-    if (reason !== undefined) skip(this, reason)
+  it('uses TLS, passwords, tokens, ACLs and the audit log', async () => {
     const authority = new TestAuthority()
     const tokens = new TokenLogin()
     const properties = securedSettings(authority, tokens)

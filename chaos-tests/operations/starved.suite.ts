@@ -1,7 +1,6 @@
-import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { connect, string, topic } from '../../libraries/client/client.ts'
-import { TestAuthority, whyNoCertificates } from '../../proto/testing/certificates.ts'
+import { TestAuthority } from '../../proto/testing/certificates.ts'
 import { sleep } from '../../tools/rig/processes.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
 
@@ -13,8 +12,6 @@ const LIMIT_MS = 115_000
 describe('operations/starved', () => {
   it('accepts writes on all replicas after a restart, on a twentieth of a core', async function () {
     this.timeout(2 * LIMIT_MS)
-    const reason = whyNoCertificates()
-    if (reason !== undefined) skip(this, reason)
     const authority = new TestAuthority()
     const propertiesOf = (at: number) => {
       const files = authority.make(CLUSTER, at + 1)

@@ -1,4 +1,5 @@
 /** Starts a node from a properties file, and connects to its TLS listeners over real sockets. */
+
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -12,7 +13,7 @@ import { RealNetwork } from '../../base/real/network.ts'
 import { realWorld } from '../../base/real/world.ts'
 import { makeAuthority, makeCertificate } from '../../base/security/certificate-maker.ts'
 import { SimLogger } from '../../base/sim/logger.ts'
-import { skip } from '../../base/testing/skip.ts'
+import { skipWithout } from '../../base/testing/skip-without.ts'
 import { until } from '../../base/testing/until.ts'
 import { SASL_AUTHENTICATION_FAILED } from '../../base/wire/errors.ts'
 import { saslHandshake } from '../../base/wire/messages/17-sasl-handshake.ts'
@@ -21,7 +22,6 @@ import { loadSettings } from '../../kafka/config/load.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
 import { frame } from '../../kafka/server/testing/fixture.ts'
 import { Node } from '../../node/node.ts'
-import { whyNoCertificates } from '../../proto/testing/certificates.ts'
 import { accessOf } from '../client/client-properties.ts'
 import { transportsOf } from './transports.ts'
 
@@ -141,8 +141,7 @@ ${more}`),
   }
 
   it('names a keystore that is signed with SHA-1, unless Node can present it', function () {
-    const reason = whyNoCertificates()
-    if (reason !== undefined) skip(this, reason)
+    skipWithout(this, 'openssl')
     const { key } = issue(nodeCa)
     write('weak.key', key)
     write('signer.pem', nodeCa.key + nodeCa.certificate)

@@ -40,8 +40,10 @@ for given in "$@"; do
 done
 mkdir -p "$directory"
 
+# By default, the LibreSSL of macOS writes the parameters of the curve, which TLS libraries reject.
 new_key() {
-  openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out "$1" 2>/dev/null ||
+  openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 \
+    -pkeyopt ec_param_enc:named_curve -out "$1" 2>/dev/null ||
     fail "openssl could not create $1"
 }
 

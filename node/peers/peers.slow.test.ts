@@ -3,7 +3,7 @@ import type { RpcError, RpcStreamHandler } from '../../base/rpc.ts'
 import { SEED } from '../../base/testing/test-run.ts'
 import { firstFrame } from '../../proto/codecs.ts'
 import { CLUSTER_SESSION, CLUSTER_STATUS } from '../../proto/methods.ts'
-import { TestAuthority, whyNoCertificates } from '../../proto/testing/certificates.ts'
+import { TestAuthority } from '../../proto/testing/certificates.ts'
 import { helloOf } from './hello.ts'
 import {
   introduce,
@@ -555,8 +555,4 @@ function certificateTests(): void {
   }
 }
 
-const reason = whyNoCertificates()
-describe('node/peers with certificates', () => {
-  if (reason === undefined) certificateTests()
-  else it(`is not tested: ${reason}`)
-})
+describe('node/peers with certificates', certificateTests)

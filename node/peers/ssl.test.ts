@@ -2,9 +2,8 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { UserError } from '../../base/errors.ts'
 import { realClock } from '../../base/real/clock.ts'
-import { skip } from '../../base/testing/skip.ts'
 import { Settings } from '../../kafka/config/settings.ts'
-import { TestAuthority, whyNoCertificates } from '../../proto/testing/certificates.ts'
+import { TestAuthority } from '../../proto/testing/certificates.ts'
 import { nodeCertificates } from './ssl.ts'
 
 /** Skips the validation of `loadSettings`, which would reject some of these values first. */
@@ -47,9 +46,7 @@ describe('node/peers/ssl', () => {
     }
   })
 
-  it('reads certificates from files and from inline PEM', function () {
-    const reason = whyNoCertificates()
-    if (reason !== undefined) skip(this, reason)
+  it('reads certificates from files and from inline PEM', () => {
     const authority = new TestAuthority()
     try {
       const { own, authority: trusted } = authority.make('cluster', 4)

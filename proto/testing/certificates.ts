@@ -1,41 +1,49 @@
-/** Generates test certificates with the script that users run. Requires openssl. */
-import { spawnSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+/** Issues test certificates, in the same files as `odradek certs`. */
+import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { realClock } from '../../base/real/clock.ts'
-import { type NodeCertificates, readCertificates } from '../certificates.ts'
+import { realRandom } from '../../base/real/random.ts'
+import {
+  type CertificateOptions,
+  makeAuthority,
+  makeCertificate,
+} from '../../base/security/certificate-maker.ts'
+import { identityUri, type NodeCertificates, readCertificates } from '../certificates.ts'
 
-/** The path is relative to dist/proto/testing. */
-const SCRIPT = fileURLToPath(new URL('../../../deploy/local/certs.sh', import.meta.url))
-
-/** Returns the reason why certificates cannot be generated here, or undefined if they can. */
-export function whyNoCertificates(): string | undefined {
-  const { status } = spawnSync('openssl', ['version'])
-  return status === 0 ? undefined : 'openssl is not installed'
-}
+const optionsOf = (name: string, days: number): CertificateOptions => ({
+  name,
+  days,
+  nowMs: realClock.nowMs(),
+  serial: realRandom.bytes(16),
+})
 
 /** A CA in its own temporary directory. */
 export class TestAuthority {
   readonly directory = mkdtempSync(join(tmpdir(), 'odradek-certificates-'))
+  readonly #file = join(this.directory, 'ca.pem')
+  readonly #issuer: { readonly name: string; readonly key: string }
 
-  /** Runs the script and returns its output. Throws with its stderr if it fails. */
-  run(args: readonly string[], environment: Readonly<Record<string, string>> = {}): string {
-    const env = { PATH: '/usr/local/bin:/usr/bin:/bin', ...environment }
-    const options = { encoding: 'utf8', env } as const
-    const { status, stdout, stderr } = spawnSync('sh', [SCRIPT, ...args], options)
-    if (status !== 0) throw new Error(stderr)
-    return stdout
+  constructor() {
+    const { certificate, key } = makeAuthority(optionsOf('tests', 7300))
+    writeFileSync(this.#file, certificate)
+    writeFileSync(join(this.directory, 'ca.key'), key)
+    this.#issuer = { name: 'tests', key }
   }
 
-  /** Issues a node certificate, and returns the paths of the node's and the CA's PEM files. */
-  make(clusterId: string, nodeId: number): { own: string; authority: string } {
-    this.run([this.directory, clusterId, String(nodeId)])
-    return {
-      own: join(this.directory, `node-${nodeId}.pem`),
-      authority: join(this.directory, 'ca.pem'),
-    }
+  /**
+   * Issues a node certificate for 127.0.0.1, and returns the paths of the node's and the CA's PEM
+   * files.
+   */
+  make(clusterId: string, nodeId: number, days = 825): { own: string; authority: string } {
+    const uris = [identityUri({ clusterId, nodeId })]
+    const names = { hosts: [], addresses: [Buffer.of(127, 0, 0, 1)], uris }
+    const made = makeCertificate({ ...optionsOf(`node ${nodeId}`, days), names }, this.#issuer)
+    const own = join(this.directory, `node-${nodeId}.pem`)
+    // A running node may reload the file at any time.
+    writeFileSync(`${own}.new`, made.key + made.certificate)
+    renameSync(`${own}.new`, own)
+    return { own, authority: this.#file }
   }
 
   certificates(clusterId: string, nodeId: number): NodeCertificates {
@@ -45,20 +53,10 @@ export class TestAuthority {
     return readCertificates({ chain: pem, key: pem, authorities }, nodeId, realClock.nowMs())
   }
 
-  /** Issues a certificate without a node identity. The CA must exist already. */
+  /** Issues a certificate without a node identity. */
   client(name: string): { chain: string; key: string } {
-    const options = { cwd: this.directory, encoding: 'utf8' } as const
-    const commands = [
-      `req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=${name} ` +
-        '-keyout client.key -out client.csr',
-      'x509 -req -in client.csr -CA ca.pem -CAkey ca.key -set_serial 1 -days 30 -out client.pem',
-    ]
-    for (const command of commands) {
-      const { status, stderr } = spawnSync('openssl', command.split(' '), options)
-      if (status !== 0) throw new Error(stderr)
-    }
-    const read = (file: string) => readFileSync(join(this.directory, file), 'utf8')
-    return { chain: read('client.pem'), key: read('client.key') }
+    const { certificate, key } = makeCertificate(optionsOf(name, 30), this.#issuer)
+    return { chain: certificate, key }
   }
 
   remove(): void {

@@ -1,11 +1,23 @@
 import assert from 'node:assert/strict'
-import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { X509Certificate } from 'node:crypto'
+import {
+  chmodSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { skip } from '../../base/testing/skip.ts'
+import { skipWithout } from '../../base/testing/skip-without.ts'
 import { accessOf } from '../../cli/client/client-properties.ts'
+import { identityIn, readCertificates } from '../../proto/certificates.ts'
+import { ROOT } from '../test/files.ts'
 import { makeSecrets } from './secured.ts'
-import { find } from './tools.ts'
 
 describe('deploy/local/secrets.sh', () => {
   let directory = ''
@@ -14,9 +26,35 @@ describe('deploy/local/secrets.sh', () => {
 
   beforeEach(function () {
     directory = mkdtempSync(join(tmpdir(), 'odradek-secrets-'))
-    if (find('openssl') === undefined) skip(this, 'openssl is not installed')
+    if (process.platform === 'win32') skip(this, 'Windows has no file modes')
+    skipWithout(this, 'sh', 'openssl')
   })
   afterEach(() => rmSync(directory, { recursive: true, force: true }))
+
+  const certs = (...args: string[]) =>
+    execFileSync('sh', [join(ROOT, 'deploy/local/certs.sh'), ...args], { stdio: 'pipe' })
+
+  it('issues certificates that a node accepts, with the host names that clients verify', () => {
+    certs(directory, 'abc', '7=*.example.com,10.0.0.1')
+    const pem = read('node-7.pem')
+    readCertificates({ chain: pem, key: pem, authorities: read('ca.pem') }, 7, Date.now())
+    const certificate = new X509Certificate(pem)
+    assert.deepEqual(identityIn(certificate.subjectAltName), { nodeId: 7, clusterId: 'abc' })
+    assert.equal(certificate.checkHost('kafka.example.com'), '*.example.com')
+    assert.equal(certificate.checkIP('10.0.0.1'), '10.0.0.1')
+    assert.equal(statSync(join(directory, 'node-7.pem')).mode & 0o077, 0)
+    // TLS rejects a key that lists the parameters of its curve instead of naming it.
+    const p256 = Buffer.from('06082a8648ce3d030107', 'hex')
+    for (const name of ['ca.pem', 'node-7.pem']) {
+      assert.ok(new X509Certificate(read(name)).raw.includes(p256), name)
+    }
+  })
+
+  it('issues certificates only for valid names', () => {
+    for (const args of [[], ['abc'], ['a b', '1'], ['abc', 'x'], ['abc', '1', '']]) {
+      assert.throws(() => certs(directory, ...args), /\ncerts\.sh: /, args.join(' '))
+    }
+  })
 
   it('renews the certificates and keeps everything else', async () => {
     const kept = ['ca.pem', 'node.env', 'metrics-password', 'client.properties']

@@ -1,13 +1,15 @@
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import { skip } from '../../../base/testing/skip.ts'
+import { skipWithout } from '../../../base/testing/skip-without.ts'
 import { readCertificates } from '../../../proto/certificates.ts'
-import { TestAuthority, whyNoCertificates } from '../../../proto/testing/certificates.ts'
 import { addCertsCommands } from './certs.ts'
 
 describe('cli/commands/security/certs', () => {
@@ -54,12 +56,10 @@ describe('cli/commands/security/certs', () => {
   })
 
   it('signs with a CA that certs.sh created', function () {
-    const reason = whyNoCertificates()
-    if (reason !== undefined) skip(this, reason)
-    rmSync(directory, { recursive: true })
-    const authority = new TestAuthority()
-    directory = authority.directory
-    authority.make('abc', 1)
+    if (process.platform === 'win32') skip(this, 'certs.sh needs a POSIX system')
+    skipWithout(this, 'sh', 'openssl')
+    const script = new URL('../../../../deploy/local/certs.sh', import.meta.url)
+    execFileSync('sh', [fileURLToPath(script), directory, 'abc', '1'])
     certs('node', '2')
     assert.deepEqual(certificatesOf('node-2.pem', 2).identity, { clusterId: 'abc', nodeId: 2 })
   })
