@@ -1,7 +1,7 @@
 /**
  * The CLI entry point: parses the command line, runs one command, and maps errors to exit codes.
  */
-import { UserError } from '../base/errors.ts'
+import { messageOf, UserError } from '../base/errors.ts'
 import { ClientError, KafkaError } from '../libraries/client/errors.ts'
 import { withNeededAcls } from './client/denials.ts'
 import { exitCodeOf } from './client/session.ts'
@@ -20,7 +20,9 @@ makeProgram(process.argv[2])
   .catch(async (error: unknown) => {
     const isExpected =
       error instanceof UserError || error instanceof ClientError || error instanceof KafkaError
-    const text = isExpected ? error.message : error instanceof Error ? error.stack : String(error)
+    // The message of a system error names the call and the path, which a user can act on.
+    const isBug = error instanceof Error && !isExpected && !('syscall' in error)
+    const text = isBug ? error.stack : messageOf(error)
     printStatus(`odradek: ${await withNeededAcls(String(text))}`)
     process.exitCode = exitCodeOf(error)
     // Handles left open by a failed command must not keep the process alive.

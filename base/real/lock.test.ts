@@ -1,9 +1,12 @@
 /** Real full and damaged file systems are tested in chaos-tests/durability, which needs root. */
+
 import assert from 'node:assert/strict'
+import childProcess from 'node:child_process'
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { skip } from '../testing/skip.ts'
 import { until } from '../testing/until.ts'
 import { holderOf, lockFile } from './lock.ts'
 import { addClaim, claimsOn } from './lock-claims.ts'
@@ -29,6 +32,8 @@ const SHORTAGES: Readonly<Record<string, readonly Call[]>> = {
   inodes: ['writeFileSync', 'symlinkSync'],
   'directory entries': ['writeFileSync', 'symlinkSync', 'linkSync'],
 }
+/** The errors of `link` on exFAT under Linux, macOS and Windows. */
+const WITHOUT_LINKS = ['EPERM', 'ENOTSUP', 'EISDIR']
 
 describe('base/real/lock', () => {
   let directory: string
@@ -58,19 +63,49 @@ describe('base/real/lock', () => {
     fs.rmSync(directory, { recursive: true })
   })
 
+  function leave(test: Mocha.Context, leftover: string): void {
+    if (leftover === 'a stale link' && process.platform === 'win32') {
+      skip(test, 'on Windows, a lock is never a symbolic link')
+    }
+    LEFTOVERS[leftover]!(path)
+  }
+
+  function assertExclusive(): void {
+    const lock = lockFile(path)
+    assert.ok(lock !== undefined)
+    assert.equal(lockFile(path), undefined)
+    assert.equal(holderOf(path)?.pid, process.pid)
+    fail([])
+    assert.equal(lockFile(path), undefined, 'also once the calls succeed')
+    lock.release()
+    assert.deepEqual([fs.readdirSync(directory), claimsOn(path)], [[], []])
+  }
+
+  for (const code of WITHOUT_LINKS) {
+    for (const leftover of Object.keys(LEFTOVERS)) {
+      it(`is exclusive on a disk that rejects links with ${code} and has ${leftover}`, function () {
+        leave(this, leftover)
+        fail(['linkSync', 'symlinkSync'], code)
+        assertExclusive()
+      })
+    }
+  }
+
+  it('is not taken over while it is still empty, on a disk without links', () => {
+    fail(['linkSync'], 'EPERM')
+    const lock = lockFile(path)!
+    assert.equal(JSON.parse(fs.readFileSync(path, 'utf8')).pid, process.pid)
+    fs.truncateSync(path)
+    assert.equal(lockFile(path), undefined)
+    lock.release()
+  })
+
   for (const [shortage, calls] of Object.entries(SHORTAGES)) {
-    for (const [leftover, leave] of Object.entries(LEFTOVERS)) {
-      it(`is exclusive on a disk without ${shortage} that has ${leftover}`, () => {
-        leave(path)
+    for (const leftover of Object.keys(LEFTOVERS)) {
+      it(`is exclusive on a disk without ${shortage} that has ${leftover}`, function () {
+        leave(this, leftover)
         fail(calls)
-        const lock = lockFile(path)
-        assert.ok(lock !== undefined)
-        assert.equal(lockFile(path), undefined)
-        assert.equal(holderOf(path), process.pid)
-        fail([])
-        assert.equal(lockFile(path), undefined, 'also once there is space')
-        lock.release()
-        assert.deepEqual([fs.readdirSync(directory), claimsOn(path)], [[], []])
+        assertExclusive()
       })
     }
 
@@ -98,7 +133,57 @@ describe('base/real/lock', () => {
     fail(['readFileSync'], 'EIO', isBad)
     const lock = lockFile(path)
     fail([])
-    assert.equal(holderOf(path), process.pid)
+    assert.equal(holderOf(path)?.pid, process.pid)
     lock!.release()
   })
+
+  for (const platform of ['darwin', 'win32']) {
+    describe(`on ${platform}`, () => {
+      const ownPlatform = Object.getOwnPropertyDescriptor(process, 'platform')!
+      const ownSpawnSync = childProcess.spawnSync
+      let launches: number
+      /** The output of `ps` or PowerShell, or null if the program is missing. */
+      let stdout: string | null
+      let fresh: typeof import('./lock.ts')
+      let imports = 0
+
+      beforeEach(async () => {
+        fresh = await import(`./lock.js?${platform}${imports++}`)
+        launches = 0
+        const spawnSync = () => {
+          launches++
+          return { stdout }
+        }
+        Object.assign(childProcess, { spawnSync })
+        syncBuiltinESMExports()
+        Object.defineProperty(process, 'platform', { value: platform })
+      })
+
+      afterEach(() => {
+        Object.defineProperty(process, 'platform', ownPlatform)
+        childProcess.spawnSync = ownSpawnSync
+      })
+
+      it('asks for its own start time only once', () => {
+        stdout = '500'
+        const locks = ['a', 'b', 'c'].map((name) => fresh.lockFile(path + name)!)
+        assert.equal(fresh.lockFile(`${path}a`), undefined)
+        for (const lock of locks) lock.release()
+        assert.equal(launches, 1)
+      })
+
+      it('takes the lock of an existing process only if its start time is known to differ', () => {
+        for (const started of ['', '/500', '/501']) {
+          for (stdout of [null, '', '500']) {
+            fs.writeFileSync(path, JSON.stringify({ pid: process.ppid, started, nonce: 'a' }))
+            const isKnown = started !== '' && stdout === '500'
+            const isStale = isKnown && started === '/501'
+            const holder = isStale ? undefined : { pid: process.ppid, isVerified: isKnown }
+            assert.deepEqual(fresh.holderOf(path), holder)
+            assert.equal(fresh.lockFile(path) !== undefined, isStale, `${started} ${stdout}`)
+          }
+        }
+      })
+    })
+  }
 })

@@ -15,6 +15,9 @@
  * claim outside the disk (lock-claims.ts), and writes the lock as soon as there is space. Every
  * process looks for other holders of all kinds after it has created its own lock or claim, so at
  * most one of two concurrent processes succeeds.
+ *
+ * Without hard links, as on exFAT and SMB, the file is written in place. Another process could then
+ * remove it as corrupt while it is still empty, so the holder also keeps a claim.
  */
 
 import { spawnSync } from 'node:child_process'
@@ -48,6 +51,15 @@ interface Holder {
   readonly nonce: string
 }
 
+export interface LockHolder {
+  readonly pid: number
+  /** False if the start time is unknown. The PID may then belong to an unrelated process. */
+  readonly isVerified: boolean
+}
+
+/** Asking the system for it can take half a second. */
+let ownStart: string | undefined
+
 /**
  * Returns undefined if a live process, including this one, holds the lock. Throws node:fs errors.
  */
@@ -58,8 +70,9 @@ export function lockFile(path: string): DiskLock | undefined {
   try {
     if (!writeLock(path, holder)) return undefined
   } catch (error) {
-    if (!isDiskFull(error)) throw error
-    lock = claimUntilWritten(path, holder)
+    if (isDiskFull(error) || hasFailed(error, 'symlink')) lock = claimUntilWritten(path, holder)
+    else if (hasFailed(error, 'link')) lock = claimAndWrite(path, holder)
+    else throw error
   }
   let isAlone = false
   try {
@@ -73,17 +86,36 @@ export function lockFile(path: string): DiskLock | undefined {
 /** Returns false if a live process has written the lock or is taking it over. */
 function writeLock(path: string, holder: Holder): boolean {
   const own = `${path}.${holder.nonce}.new`
-  const take = (create: () => void) => link(create) || (removeDead(path) && link(create))
   try {
     writeFileSync(own, JSON.stringify(holder), { flag: 'wx' })
-    return take(() => linkSync(own, path))
+    return take(path, () => linkSync(own, path))
   } catch (error) {
     if (!isDiskFull(error) || process.platform === 'win32') throw error
     rmSync(own, { force: true })
-    return take(() => symlinkSync(nameOf(holder), path))
+    return take(path, () => symlinkSync(nameOf(holder), path))
   } finally {
     rmSync(own, { force: true })
   }
+}
+
+function take(path: string, create: () => void): boolean {
+  return link(create) || (removeDead(path) && link(create))
+}
+
+/** Holds the lock on a file system without hard links. */
+function claimAndWrite(path: string, holder: Holder): DiskLock {
+  const claim = addClaim(path, nameOf(holder))
+  const release = () => {
+    claim.remove()
+    removeIfHeldBy(path, holder.nonce)
+  }
+  try {
+    take(path, () => writeFileSync(path, JSON.stringify(holder), { flag: 'wx' }))
+  } catch (error) {
+    release()
+    throw error
+  }
+  return { release }
 }
 
 /**
@@ -153,9 +185,11 @@ function removeIfHeldBy(path: string, nonce: string): void {
   if ((holder === CORRUPT ? CORRUPT : holder.nonce) === nonce) unlinkSync(path)
 }
 
-/** Returns the holder's PID only if its identity is verified, so that it is safe to signal. */
-export function holderOf(path: string): number | undefined {
-  return liveHolders(path).find(({ started }) => started !== '')?.pid
+/** Returns the live process that holds the lock. Throws node:fs errors. */
+export function holderOf(path: string): LockHolder | undefined {
+  const [holder] = liveHolders(path)
+  if (holder === undefined) return undefined
+  return { pid: holder.pid, isVerified: holder.started !== '' && startOf(holder.pid) !== '' }
 }
 
 /** Omits the boot ID, because ext4 stores at most 59 bytes of a link's target in the inode. */
@@ -184,10 +218,13 @@ function isDiskFull(error: unknown): boolean {
   return isError(error) && 'errno' in error && error.errno === -constants.errno.EDQUOT
 }
 
+function hasFailed(error: unknown, syscall: string): boolean {
+  return isError(error) && 'syscall' in error && error.syscall === syscall
+}
+
 /** File systems report damaged data with several codes, such as EIO, EBADMSG and EUCLEAN. */
 function isBadBlock(error: unknown): boolean {
-  const isRead = isError(error) && 'syscall' in error && error.syscall === 'read'
-  return isRead && !hasCode(error, 'EISDIR')
+  return hasFailed(error, 'read') && !hasCode(error, 'EISDIR')
 }
 
 function link(create: () => void): boolean {
@@ -217,36 +254,20 @@ function read(path: string): Holder | typeof CORRUPT | undefined {
   }
 }
 
+/** A holder whose PID exists is alive, unless the start times prove that the PID was reused. */
 function isAlive(holder: Holder): boolean {
   try {
     process.kill(holder.pid, 0)
   } catch (error) {
     if (hasCode(error, 'ESRCH')) return false // EPERM means alive, under another user
   }
-  if (holder.started === '') return isPerhapsOurs(holder.pid)
-  if (isSameStart(holder.started, startOf(holder.pid))) return true
+  if (holder.started === '') return true
+  const started = startOf(holder.pid)
+  if (isSameStart(holder.started, started)) return true
   if (process.platform === 'linux') return false
+  if (started === '') return true // `ps` or PowerShell is missing, or has timed out.
   // Release 0.1.0 recorded the start time in the local time zone.
   return isSameStart(holder.started, startBySystem(holder.pid, process.platform, 'local'))
-}
-
-/** For a lock without a start time, rules out a PID that now belongs to an unrelated program. */
-function isPerhapsOurs(pid: number): boolean {
-  const command = commandOf(pid)
-  return command === '' || command.includes('odradek')
-}
-
-/** Returns the command line of a process, or '' if it is unknown. */
-function commandOf(pid: number): string {
-  if (process.platform === 'win32') {
-    return askPowershell(`(Get-CimInstance Win32_Process -Filter "ProcessId=${pid}").CommandLine`)
-  }
-  if (process.platform !== 'linux') return ask('ps', ['-o', 'command=', '-p', String(pid)])
-  try {
-    return readFileSync(`/proc/${pid}/cmdline`, 'latin1')
-  } catch {
-    return ''
-  }
 }
 
 /**
@@ -263,7 +284,10 @@ export function isSameStart(one: string, other: string): boolean {
 
 /** Returns the start time of a process, which detects a reused PID, or '' if it is unknown. */
 function startOf(pid: number): string {
-  return process.platform === 'linux' ? startByProc(pid) : startBySystem(pid, process.platform)
+  if (process.platform === 'linux') return startByProc(pid)
+  if (pid !== process.pid) return startBySystem(pid, process.platform)
+  ownStart ??= startBySystem(pid, process.platform)
+  return ownStart
 }
 
 /** Gets the start time without /proc. The result is independent of the time zone and locale. */
@@ -276,13 +300,9 @@ export function startBySystem(
   const ticks = isLocal ? 'Ticks' : 'ToFileTimeUtc()'
   const text =
     platform === 'win32'
-      ? askPowershell(`(Get-Process -Id ${pid}).StartTime.${ticks}`)
+      ? ask('powershell', ['-NoProfile', '-Command', `(Get-Process -Id ${pid}).StartTime.${ticks}`])
       : ask('ps', ['-o', 'lstart=', '-p', String(pid)], isLocal ? {} : { LC_ALL: 'C', TZ: 'UTC' })
   return text === '' ? '' : `/${text.replaceAll('/', '-')}`
-}
-
-function askPowershell(command: string): string {
-  return ask('powershell', ['-NoProfile', '-Command', command])
 }
 
 function ask(program: string, args: readonly string[], environment = {}): string {

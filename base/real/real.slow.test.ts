@@ -134,22 +134,18 @@ describe('base/real', () => {
       assert.equal(seen[0], seen[1])
     })
 
-    it('takes over a lock after a reboot, even without the boot ID', async () => {
+    it('takes over a lock after a reboot, even without the boot ID', () => {
       assert.ok(isSameStart('boot1/500', 'boot1/500') && isSameStart('boot1/500', '/500'))
       assert.ok(!isSameStart('boot1/500', 'boot2/500') && !isSameStart('/500', '/501'))
       assert.ok(!isSameStart('boot1/500', ''), 'a process that is dead and not yet reaped')
       const path = join(directory, '.lock')
-      const stranger = spawn('sh', ['-c', 'echo ready; read line'])
+      const stranger = spawn(process.execPath, ['-e', 'process.stdin.resume()'])
       try {
-        // A process has no command line until it has finished starting.
-        await new Promise((resolve) => stranger.stdout.once('data', resolve))
         // '/1' is a start time that no running process has.
-        for (const started of ['/1', '']) {
-          fs.writeFileSync(path, JSON.stringify({ pid: stranger.pid, started, nonce: 'ab' }))
-          const lock = new RealDisk().lock(path)
-          assert.ok(lock !== undefined, `held since '${started}'`)
-          lock.release()
-        }
+        fs.writeFileSync(path, JSON.stringify({ pid: stranger.pid, started: '/1', nonce: 'ab' }))
+        const lock = new RealDisk().lock(path)
+        assert.ok(lock !== undefined)
+        lock.release()
       } finally {
         stranger.kill()
       }

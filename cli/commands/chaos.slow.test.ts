@@ -64,9 +64,11 @@ describe('cli/commands/chaos', () => {
   })
 
   it('does not signal a process whose start time is missing from the lock file', () => {
-    const stranger = { pid: node.pid, started: '', nonce: 'ab' } // its command names odradek too
+    const stranger = { pid: node.pid, started: '', nonce: 'ab' }
     writeFileSync(join(data, '1', '.lock'), JSON.stringify(stranger))
-    assert.equal(chaos('kill', '1', '--data', data).status, 1)
+    const { status, stderr } = chaos('kill', '1', '--data', data)
+    assert.equal(status, 1)
+    assert.match(stderr, new RegExp(`cannot verify that process ${node.pid} is node 1`))
     assert.equal(node.exitCode ?? node.signalCode, null)
   })
 

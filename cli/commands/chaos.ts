@@ -61,8 +61,13 @@ function send(signal: keyof typeof DONE, id: number, options: ChaosOptions): voi
     const instead = `isolate the node instead with \`${commandOf('odradek chaos cut', [id])}\``
     throw new UserError(`processes cannot be paused on Windows; ${instead}`)
   }
-  const pid = pidOf(options.data, id)
-  if (pid === undefined) throw new UserError(`node ${id} in ${options.data} is not running`, 1)
+  const holder = holderOfNode(options.data, id)
+  if (holder === undefined) throw new UserError(`node ${id} in ${options.data} is not running`, 1)
+  const { pid, isVerified } = holder
+  if (!isVerified) {
+    const reason = 'its start time is unknown; check the process and signal it yourself'
+    throw new UserError(`cannot verify that process ${pid} is node ${id}, because ${reason}`)
+  }
   process.kill(pid, signal)
   print(`node ${id} (process ${pid}) is ${DONE[signal]}`)
 }
@@ -111,7 +116,7 @@ function heal({ data }: ChaosOptions): void {
       rmSync(cutsFileOf(file))
       print(`removed the network partitions of node ${id}`)
     }
-    if (pidOf(data, id) !== undefined) {
+    if (holderOfNode(data, id) !== undefined) {
       if (CAN_PAUSE) send('SIGCONT', id, { data })
     } else {
       print(
@@ -128,5 +133,4 @@ function heal({ data }: ChaosOptions): void {
 
 const settingsFile = (data: string, id: number): string => join(data, `node-${id}.properties`)
 
-const pidOf = (data: string, id: number): number | undefined =>
-  holderOf(join(data, String(id), '.lock'))
+const holderOfNode = (data: string, id: number) => holderOf(join(data, String(id), '.lock'))

@@ -68,16 +68,15 @@ export class DevCluster {
     this.nodes = plans.map(this.#start)
   }
 
-  /** Reports each exit. Resolves once no node is left, with the last exit code of each. */
-  async ended(onEnd: (node: DevNode, end: NodeEnd) => void): Promise<number[]> {
+  /** Reports each exit. Resolves once no node is left. */
+  async ended(onEnd: (node: DevNode, end: NodeEnd) => void): Promise<void> {
     this.#onEnd = onEnd
     for (const node of this.nodes) void node.gone.then((end) => onEnd(node, end))
     for (;;) {
       const nodes = [...this.nodes]
-      const ends = await Promise.all(nodes.map((node) => node.gone))
+      await Promise.all(nodes.map((node) => node.gone))
       if (nodes.some((node, at) => node !== this.nodes[at])) continue
-      await this.#probe?.close(0)
-      return ends.map(({ code }) => code)
+      return this.#probe?.close(0)
     }
   }
 
@@ -207,8 +206,11 @@ export class DevCluster {
 }
 
 /** A node that the user restarted by hand is not a child, but it holds the directory's lock. */
-const pidOf = (node: DevNode): number | undefined =>
-  node.isRunning ? node.pid : holderOf(join(node.plan.directory, '.lock'))
+function pidOf(node: DevNode): number | undefined {
+  if (node.isRunning) return node.pid
+  const holder = holderOf(join(node.plan.directory, '.lock'))
+  return holder?.isVerified ? holder.pid : undefined
+}
 
 const cutsOf = ({ file }: DevNode): string[] =>
   (systemText(cutsFileOf(file)) ?? '').split('\n').filter((line) => line !== '')

@@ -7,10 +7,11 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { hostPort } from '../../base/address.ts'
 import { UserError } from '../../base/errors.ts'
+import { holderOf } from '../../base/real/lock.ts'
 import { commandOf } from '../../base/shell-command.ts'
 import type { Fault } from '../../http/dev-faults.ts'
-import { parseProperties } from '../../kafka/config/properties.ts'
 import { PROGRAM } from '../../node/version.ts'
+import { printStatus } from '../output.ts'
 import {
   type FaultRequest,
   type FaultResponse,
@@ -18,7 +19,7 @@ import {
 } from '../server/dev-channel.ts'
 import type { ReadyNode } from '../server/node-process.ts'
 import { nodeAt } from '../server/resource-holder.ts'
-import { cutsFileOf, readSettingsFile, splitFlags } from '../server/settings-file.ts'
+import { cutsFileOf, splitFlags } from '../server/settings-file.ts'
 import { type DevSecurity, secureSettings, writeSecret } from './dev-security.ts'
 
 export interface DevPlan {
@@ -81,16 +82,13 @@ export function expectNodes(root: string, count: number): void {
  * Throws UserError if nodes in `root` are running. Their configuration files would be overwritten,
  * so a restarted node would come back with different settings.
  */
-export function expectIdle(root: string): void {
-  if (!existsSync(root)) return
-  for (const name of readdirSync(root).filter((one) => /^node-\d\.properties$/.test(one))) {
-    const file = join(root, name)
-    const known = parseProperties(readSettingsFile(file))
-    const address = known.find((one) => one.name === 'http.address')?.value ?? ''
-    const owner = nodeAt(Number(address.split(':').at(-1)))
-    if (owner?.includes(file) !== true) continue
+export function expectIdle(root: string, plans: readonly DevPlan[]): void {
+  for (const { id, directory } of plans) {
+    const holder = holderOf(join(directory, '.lock'))
+    if (holder === undefined) continue
+    const state = `is already running, with node ${id} in process ${holder.pid}`
     const instead = 'stop it, or name another directory with --data'
-    throw new UserError(`the cluster in ${root} is already running; ${instead}. ${owner}`)
+    throw new UserError(`the cluster in ${root} ${state}; ${instead}`)
   }
 }
 
@@ -206,15 +204,16 @@ export class DevNode {
     const level = process.env['ODRADEK_LOG_LEVEL'] ?? 'warn'
     const flags = settings.flatMap((text) => ['--set', text])
     const program = fileURLToPath(PROGRAM)
+    // On Windows, a detached process has no console, and cannot use the handles of this one.
+    const output = process.platform === 'win32' ? 'pipe' : 'inherit'
     this.#child = spawn(
       process.execPath,
       [program, 'start', this.file, '--profile', 'dev', '--log-level', level, ...flags],
       // A separate process group means that Ctrl-C reaches only this process, which then stops the
-      // nodes. On Windows it also creates a console, which is hidden. The IPC channel closes if
-      // this process is killed, and the node then stops. The log level variable is for this process
-      // only: a node would interpret it as a setting.
+      // nodes. The IPC channel closes if this process is killed, and the node then stops. The log
+      // level variable is for this process only: a node would interpret it as a setting.
       {
-        stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+        stdio: ['ignore', output, output, 'ipc'],
         detached: true,
         windowsHide: true,
         env: {
@@ -225,7 +224,13 @@ export class DevNode {
         },
       },
     )
+    this.#child.stdout?.on('data', (chunk: Buffer) => process.stdout.write(chunk))
+    this.#child.stderr?.on('data', (chunk: Buffer) => process.stderr.write(chunk))
     this.gone = new Promise((resolve) => {
+      this.#child.once('error', ({ message }) => {
+        printStatus(`odradek: cannot start node ${plan.id}: ${message}`)
+        resolve({ code: 1, how: message })
+      })
       this.#child.once('exit', (code, signal) => {
         const how = signal ?? `exit code ${code}`
         resolve({ code: signal === null ? (code ?? 1) : 1, how })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -75,7 +75,7 @@ describe('cli/dev/dev', () => {
     nodes = await nodesOf(shell)
     const file = join(data, 'node-1.properties')
     const before = readFileSync(file, 'utf8')
-    const other = spawnSync(process.execPath, args(port + 1000), { encoding: 'utf8' })
+    const other = spawnSync(process.execPath, args(port + 1000), { encoding: 'utf8', env: {} })
     assert.match(other.stderr, /^odradek: the cluster in \S+ is already running/)
     assert.equal(other.status, 1)
     assert.equal(readFileSync(file, 'utf8'), before)
@@ -92,6 +92,37 @@ describe('cli/dev/dev', () => {
     shell.kill('SIGINT')
     assert.deepEqual(await once(shell, 'exit'), [0, null])
     assert.equal(nodes.some(exists), false)
+  })
+
+  it('exits with 0 when it is stopped after a node was killed', async () => {
+    const args = [PROGRAM, 'dev', '--data', temporary, '--nodes', '2', '--port', String(port)]
+    shell = spawn(process.execPath, args)
+    let errors = ''
+    shell.stderr!.on('data', (chunk: Buffer) => (errors += chunk))
+    nodes = await nodesOf(shell)
+    process.kill(nodes[1]!, 'SIGKILL')
+    await until('the exit is reported', () => errors.includes('node 2 exited'))
+    shell.kill('SIGINT')
+    assert.deepEqual(await once(shell, 'exit'), [0, null])
+  })
+
+  it('reports in one line that it cannot create its directory or start a node', () => {
+    const file = join(temporary, 'file')
+    writeFileSync(file, '')
+    const withoutNode = 'data:text/javascript,process.execPath+="-missing"'
+    for (const [flags, words, message] of [
+      [[], ['--ephemeral'], /temporary directory .*ENOTDIR.*--data/],
+      [[], ['--data', file], /ENOTDIR/],
+      [[], ['--data', join(file, 'below')], /ENOTDIR|found a file/],
+      [['--import', withoutNode], ['--data', temporary], /cannot start node 1: .*ENOENT/],
+    ] as const) {
+      const args = [...flags, PROGRAM, 'dev', '--nodes', '1', '--port', String(port), ...words]
+      const env = { ...process.env, TMPDIR: file }
+      const { status, stderr } = spawnSync(process.execPath, args, { env, encoding: 'utf8' })
+      assert.match(stderr, /^odradek: .*\n$/)
+      assert.match(stderr, message)
+      assert.equal(status, 1)
+    }
   })
 
   it('reports a schema registry port that is in use', async () => {

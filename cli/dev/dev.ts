@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { type Command, Option } from 'commander'
-import { UserError } from '../../base/errors.ts'
+import { messageOf, UserError } from '../../base/errors.ts'
 import { RealDisk } from '../../base/real/disk.ts'
 import { commandOf } from '../../base/shell-command.ts'
 import { localStoreSettings } from '../../kafka/config/object-store.ts'
@@ -111,7 +111,13 @@ async function dev(words: readonly string[], options: DevOptions): Promise<void>
 }
 
 function temporaryRoot(): string {
-  const root = mkdtempSync(join(tmpdir(), 'odradek-'))
+  let root: string
+  try {
+    root = mkdtempSync(join(tmpdir(), 'odradek-'))
+  } catch (error) {
+    const instead = 'replace --ephemeral with --data DIRECTORY'
+    throw new UserError(`cannot create a temporary directory (${messageOf(error)}); ${instead}`)
+  }
   // A node that has just been killed may still create a file.
   process.on('exit', () => rmSync(root, { recursive: true, force: true, maxRetries: 3 }))
   return root
@@ -125,7 +131,6 @@ async function planCluster(
   const { advertisedHost: host } = options
   const names = Object.keys(splitFlags(options.set ?? []))
   expectNodes(root, count)
-  expectIdle(root)
   const portMax = PORT_MAX - planNodes(root, count, 0).at(-1)!.httpPort
   const local = planNodes(root, count, numberIn(options.port, '--port', 1, portMax))
   const open = host === undefined ? local : await withExternalListener(local, host)
@@ -134,6 +139,7 @@ async function planCluster(
     root,
     open.map(({ directory }) => directory),
   )
+  expectIdle(root, open)
   await expectFree(open)
   const plans = options.secure === true ? secured(root, open, host) : open
   if (options.secure === true) expectShared(names, plans)
@@ -201,15 +207,17 @@ async function run(
     await Promise.all(nodes.map((node) => node.gone))
     return 1
   }
-  const ended = cluster.ended(({ plan, startCommand }, { how }) => {
-    if (cluster.isStopping) return
-    printStatus(`node ${plan.id} exited (${how}); restart it with: ${startCommand}`)
+  // A node that has ended earlier, such as one that the user killed, does not affect the exit code.
+  let stopCode = 0
+  const ended = cluster.ended(({ plan, startCommand }, { code, how }) => {
+    if (cluster.isStopping) stopCode = Math.max(stopCode, code)
+    else printStatus(`node ${plan.id} exited (${how}); restart it with: ${startCommand}`)
   })
   if (isReady) warnOfExposure(nodes)
   if (words.length === 0) {
     if (isReady) printTable(nodes, first.controller)
-    const codes = await ended
-    return cluster.isStopping ? Math.max(...codes) : 1
+    await ended
+    return cluster.isStopping ? stopCode : 1
   }
   if (shutdown.signal === undefined) {
     // Standard output belongs to the command.

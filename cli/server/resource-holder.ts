@@ -1,12 +1,10 @@
-/** Identifies the process that holds a port or directory, which is usually another local node. */
-import { spawnSync } from 'node:child_process'
+/** Uses /proc to identify the local node that holds a port or a directory. */
 import { readdirSync, readlinkSync } from 'node:fs'
 import { TakenPortError } from '../../base/address.ts'
 import { LockedDirectoryError, UserError } from '../../base/errors.ts'
 import { systemText } from '../commands/support/doctor-checks.ts'
 
 const LISTENING = '0A'
-const LSOF_MS_MAX = 5000
 
 /** Adds the owner of the port or directory to an "in use" error, if the owner is a node. */
 export function withOwner(error: unknown): unknown {
@@ -28,34 +26,19 @@ function holderOf(path: string): string | undefined {
 
 /** Describes the node listening on a port. Returns undefined if this user can see none. */
 export function nodeAt(port: number): string | undefined {
-  return nodeOf(process.platform === 'linux' ? listenerOnLinux(port) : listenerElsewhere(port))
+  return nodeOf(listenerOf(port))
 }
 
 function nodeOf(processId: string | undefined): string | undefined {
   if (processId === undefined) return undefined
-  const words = commandOf(processId)
+  const words = (systemText(`/proc/${processId}/cmdline`) ?? '').split('\0')
   const at = words.indexOf('start')
   const isNode = at > 0 && words.slice(0, at).some((word) => /odradek|cli[/\\]main\.js$/.test(word))
   if (!isNode || words[at + 1] === undefined) return undefined
   return `It is used by process ${processId}, the node configured by ${words[at + 1]}.`
 }
 
-function commandOf(processId: string): string[] {
-  const text = systemText(`/proc/${processId}/cmdline`)
-  if (text !== undefined) return text.split('\0')
-  return outputOf('ps', ['-o', 'args=', '-p', processId]).split(' ')
-}
-
-function listenerElsewhere(port: number): string | undefined {
-  const text = outputOf('lsof', ['-nP', `-iTCP:${port}`, '-sTCP:LISTEN', '-t'])
-  return text.split('\n').find((line) => line !== '')
-}
-
-function outputOf(program: string, words: readonly string[]): string {
-  return spawnSync(program, words, { encoding: 'utf8', timeout: LSOF_MS_MAX }).stdout ?? ''
-}
-
-function listenerOnLinux(port: number): string | undefined {
+function listenerOf(port: number): string | undefined {
   const sockets = new Set(
     ['tcp', 'tcp6'].flatMap((table) => {
       const lines = (systemText(`/proc/net/${table}`) ?? '').split('\n').slice(1)
