@@ -1,10 +1,11 @@
 /** Builds the commands that Odradek prints. Names come from clients, and users paste commands. */
 
-/** Quotes a word for a POSIX shell. A Windows path gets double quotes, which cmd.exe needs. */
+/** Quotes a word for a POSIX shell. It prefers double quotes, because cmd.exe knows no others. */
 function quote(word: string): string {
   if (/^[\w@%+:,./-][\w@%+=:,./-]*$/.test(word)) return word
-  const isWindowsPath = /\b[a-z]:\\/i.test(word) && !/["$`!]|\\(\\|$)/.test(word)
-  return isWindowsPath ? `"${word}"` : `'${word.replaceAll("'", `'\\''`)}'`
+  // PowerShell also ends a string at a typographic quote.
+  const isLiteral = !/["“”„$`!]|\\(\\|$)/.test(word)
+  return isLiteral ? `"${word}"` : `'${word.replaceAll("'", `'\\''`)}'`
 }
 
 /**
