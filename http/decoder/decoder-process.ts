@@ -3,7 +3,8 @@
  * overruns a deadline. A worker thread would not do, because running out of memory there can abort
  * the whole node.
  */
-import { type ChildProcess, fork } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
@@ -85,8 +86,9 @@ export class DecoderProcess {
   }
 
   #start(): ChildProcess {
-    const child = fork(SCRIPT, [], {
-      execArgv: [`--max-old-space-size=${HEAP_MB_MAX}`],
+    const args = [`--max-old-space-size=${HEAP_MB_MAX}`, fileURLToPath(SCRIPT)]
+    const child = spawn(process.execPath, args, {
+      windowsHide: true,
       // The node's own environment may hold passwords, and options such as --inspect.
       env: Object.fromEntries(
         Object.entries(process.env).filter(
@@ -97,6 +99,7 @@ export class DecoderProcess {
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     })
     let output = ''
+    let isReady = false
     const onEnd = (cause: string) => {
       if (this.#child !== child) return
       const { topic, partition } = (this.#running?.job ?? {}) as Partial<Job>
@@ -107,12 +110,15 @@ export class DecoderProcess {
         partition,
         output,
       })
-      this.stop('its process ended, possibly for lack of memory')
+      const error = /^\w*Error\b.*/m.exec(output)?.[0] ?? cause
+      if (isReady) this.stop('its process ended, possibly for lack of memory')
+      else this.stop(`its process did not start (${error})`)
     }
     child.on('error', (error) => onEnd(String(error)))
     child.on('close', (code, signal) => onEnd(signal ?? `exit code ${code}`))
     child.on('message', (reply: JobReply<unknown> | RegistryRequest | 'ready') => {
       if (this.#child !== child) return
+      isReady = true
       if (reply === 'ready') this.#running?.onStart()
       else if ('registryPath' in reply) void this.#readRegistry(child, reply.registryPath)
       else this.#finish(reply)
