@@ -40,6 +40,8 @@ describe('base/real/aws-roles', () => {
   const stores: S3Store[] = []
   const wallNow = Date.now
   const ownEnvironment = process.env
+  /** Windows has no default for it, and the tests replace the environment. */
+  const temporary = tmpdir()
 
   /** Returns undefined for a request that lacks its token. S3 returns the credentials it got. */
   function respond({ method, url, headers }: IncomingMessage, body: string): string | undefined {
@@ -102,7 +104,7 @@ describe('base/real/aws-roles', () => {
   }
 
   beforeEach(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'odradek-roles-'))
+    directory = mkdtempSync(join(temporary, 'odradek-roles-'))
     tokenFile = join(directory, 'token')
     writeFileSync(tokenFile, 'hush-token\n')
     issued = 0

@@ -6,6 +6,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { skip } from '../testing/skip.ts'
+import { skipWithout } from '../testing/skip-without.ts'
 import { until } from '../testing/until.ts'
 import { DirectoryStore } from './directory-store.ts'
 
@@ -76,6 +77,7 @@ describe('base/real/directory-store', () => {
 
   it('does not wait for a named pipe in place of an object', async function () {
     if (process.platform === 'win32') skip(this, 'Windows has no named pipes in directories')
+    skipWithout(this, 'mkfifo')
     execFileSync('mkfifo', [join(root, 'x')])
     await assert.rejects(new DirectoryStore(root).get('x'), { code: 'rejected' })
   })

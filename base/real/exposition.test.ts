@@ -5,6 +5,7 @@ import { SimClock } from '../sim/clock.ts'
 import { Scheduler } from '../sim/scheduler.ts'
 import { parseExposition } from '../testing/exposition.ts'
 import { metricsSuite } from '../testing/metrics-suite.ts'
+import { skip } from '../testing/skip.ts'
 import { realClock } from './clock.ts'
 import { FixedLabels, PrometheusMetrics } from './exposition.ts'
 
@@ -97,21 +98,19 @@ describe('base/real/exposition', () => {
     })
   }
 
-  if (process.platform !== 'linux') it('counts open files: only Linux tells them')
-  else {
-    it('counts open files', async () => {
-      const { metrics, scrape } = start(true)
-      const count = async () =>
-        parseExposition(await scrape()).get('process_open_fds')!.samples[0]!.value
-      await scrape()
-      const before = await count()
-      const opened = Array.from({ length: 50 }, () => openSync('/dev/null', 'r'))
-      const after = await count()
-      for (const file of opened) closeSync(file)
-      assert.ok(Math.abs(after - before - 50) <= 3, `${before}, and 50 more: ${after}`)
-      metrics.close()
-    })
-  }
+  it('counts open files', async function () {
+    if (process.platform !== 'linux') skip(this, 'the count is read from /proc')
+    const { metrics, scrape } = start(true)
+    const count = async () =>
+      parseExposition(await scrape()).get('process_open_fds')!.samples[0]!.value
+    await scrape()
+    const before = await count()
+    const opened = Array.from({ length: 50 }, () => openSync('/dev/null', 'r'))
+    const after = await count()
+    for (const file of opened) closeSync(file)
+    assert.ok(Math.abs(after - before - 50) <= 3, `${before}, and 50 more: ${after}`)
+    metrics.close()
+  })
 
   it('renders cached label sets like any others', async () => {
     const { metrics, scrape } = start()

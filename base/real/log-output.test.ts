@@ -6,12 +6,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { skip } from '../testing/skip.ts'
+import { skipWithout } from '../testing/skip-without.ts'
 import { until } from '../testing/until.ts'
 import { LogOutput } from './log-output.ts'
 
 describe('base/real/log-output', () => {
   it('keeps whole lines in order while a pipe is full, and counts the rest', async function () {
     if (process.platform !== 'linux') skip(this, 'this use of a named pipe needs Linux')
+    skipWithout(this, 'mkfifo')
     const directory = mkdtempSync(join(tmpdir(), 'odradek-log-'))
     execFileSync('mkfifo', [join(directory, 'pipe')])
     const fd = openSync(join(directory, 'pipe'), constants.O_RDWR | constants.O_NONBLOCK)

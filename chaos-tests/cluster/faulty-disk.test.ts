@@ -76,7 +76,9 @@ describe('chaos-tests/cluster/faulty-disk', () => {
       ['--import', urlOf('./storage-faults.js'), '--input-type=module', '-e', program],
       { env: { ...process.env, STORAGE_FAULTS: rules } },
     )
-    assert.equal(child.signal, 'SIGKILL', child.stderr.toString())
+    // On Windows, a killed process has an exit code instead of a signal.
+    assert.equal(child.signal, process.platform === 'win32' ? null : 'SIGKILL')
+    assert.equal(child.stderr.toString(), '')
     assert.equal(fs.readFileSync(path, 'utf8'), 'abcd')
   })
 

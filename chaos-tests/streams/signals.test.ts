@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
+import { skip } from '../../base/testing/skip.ts'
 
 const MODULE = new URL('../../libraries/client/options/signals.js', import.meta.url).href
 
@@ -16,6 +17,10 @@ function terminate(prelude: string): [string, string | null] {
 }
 
 describe('odradek/streams and odradek/queue on SIGTERM', () => {
+  before(function () {
+    if (process.platform === 'win32') skip(this, 'a Windows process cannot handle SIGTERM')
+  })
+
   it('ends the process after closing', () => {
     assert.deepEqual(terminate(''), ['closed\n', 'SIGTERM'])
   })

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { UserError } from '../../base/errors.ts'
 import { RealNetwork, realNetwork } from '../../base/real/network.ts'
 import { TlsListeners } from '../../base/real/tls.ts'
@@ -15,6 +16,8 @@ const LOGIN =
 
 const OAUTH = 'security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\n'
 const ENDPOINT = 'sasl.oauthbearer.token.endpoint.url'
+
+const escaped = (path: string): string => path.replaceAll('\\', '\\\\')
 
 describe('cli/client/client-properties', () => {
   const directory = mkdtempSync(join(tmpdir(), 'odradek-access-'))
@@ -37,7 +40,7 @@ describe('cli/client/client-properties', () => {
 
   it('reads the token file again for each authentication', async () => {
     const path = join(directory, 'token')
-    const { login } = access(`${OAUTH}${ENDPOINT}=file:${path}`)
+    const { login } = access(`${OAUTH}${ENDPOINT}=${pathToFileURL(path)}`)
     assert.ok(login?.mechanism === 'OAUTHBEARER')
     for (const token of ['a.b.c', 'd.e.f']) {
       writeFileSync(path, `${token}\n`)
@@ -72,7 +75,7 @@ describe('cli/client/client-properties', () => {
     const trust = `security.protocol=SSL\nssl.truststore.certificates=${inline(ca.certificate)}\n`
     try {
       for (const identity of [
-        `ssl.keystore.location=${store}`,
+        `ssl.keystore.location=${escaped(store)}`,
         `ssl.keystore.key=${inline(key)}\nssl.keystore.certificate.chain=${inline(chain)}`,
       ]) {
         const subject = new Promise<string>((resolve) => {
@@ -94,7 +97,7 @@ describe('cli/client/client-properties', () => {
       [LOGIN.replace('=PLAIN\n', '=GSSAPI\n'), /sasl.mechanism .* SCRAM-SHA-256/],
       [LOGIN.replace('username', 'user'), /sasl.jaas.config=/],
       ['security.protocol=SSL\nssl.truststore.location=x.jks', /x\.jks/],
-      [`security.protocol=SSL\nssl.keystore.location=${file}`, /ssl.keystore/],
+      [`security.protocol=SSL\nssl.keystore.location=${escaped(file)}`, /ssl.keystore/],
       [OAUTH, /token.endpoint.url/],
       [`${OAUTH}${ENDPOINT}=http://id.example.com`, /https:/],
       [`${OAUTH}${ENDPOINT}=https://id.example.com`, /client.secret/],

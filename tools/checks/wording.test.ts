@@ -152,7 +152,7 @@ describe('tools/checks/wording', () => {
   it('parses text only where it enters from elsewhere', () => {
     const paths = PRODUCT.split(' ')
       .flatMap((folder) => ['.ts', '.tsx'].flatMap((end) => filesBelow(join(ROOT, folder), end)))
-      .map((path) => relative(ROOT, path))
+      .map((path) => relative(ROOT, path).replaceAll('\\', '/'))
       .filter((path) => !/\.(test|suite)\.ts$|\/(testing|testdata)\//.test(path))
     const findings = [...new Set([...paths, ...Object.keys(DECODERS)])].flatMap((path) => {
       const lines = parsingLines(readFileSync(join(ROOT, path), 'utf8'))

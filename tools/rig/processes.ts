@@ -9,7 +9,7 @@ import { closeSync, existsSync, mkdirSync, mkdtempSync, openSync, readFileSync }
 import { rm, writeFile } from 'node:fs/promises'
 import { connect as openSocket } from 'node:net'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { reportsCorruption } from '../../base/testing/corruption-events.ts'
 import { freePorts } from '../../base/testing/free-ports.ts'
@@ -70,6 +70,9 @@ process.on('exit', () => {
 
 export const sleep = (delayMs: number): Promise<void> =>
   new Promise((resolve) => setTimeout(resolve, delayMs))
+
+/** A properties file takes the backslashes of a Windows path for escapes. */
+const withSlashes = (value: string): string => value.replaceAll(sep, '/')
 
 export function temporaryDirectory(name: string): string {
   return mkdtempSync(join(tmpdir(), `odradek-${name}-`))
@@ -264,7 +267,7 @@ export class ServerProcess {
       ...this.options.properties,
     }
     return Object.entries(properties)
-      .map(([name, value]) => `${name}=${value}\n`)
+      .map(([name, value]) => `${name}=${withSlashes(value)}\n`)
       .join('')
   }
 

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { skip } from '../../../base/testing/skip.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { Fetcher } from '../../../libraries/client/fetcher.ts'
@@ -70,7 +71,10 @@ describe('cli/commands/topics/restore', () => {
   })
 
   for (const change of ['deletes', 'compacts', 'completes a batch in']) {
-    it(`reads the same batches in every pass while a node ${change} a segment`, () => {
+    it(`reads the same batches in every pass while a node ${change} a segment`, function () {
+      if (change === 'compacts' && process.platform === 'win32') {
+        skip(this, 'under Wine, a deleted file keeps its name while it is open')
+      }
       const path = join(folder, `${String(13).padStart(20, '0')}.log`)
       const [kept, torn] = [13, 14].map((baseOffset) => encodeBatch([RECORD], { baseOffset }))
       writeFileSync(path, Buffer.concat([kept!, torn!.subarray(0, 30)]))

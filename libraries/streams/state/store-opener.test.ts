@@ -1,4 +1,5 @@
 /** Tests the reuse and validation of local state, and the handling of disk failures. */
+
 import assert from 'node:assert/strict'
 import fs from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,6 +11,7 @@ import { realKvStores } from '../../../base/real/kv.ts'
 import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimKvStores } from '../../../base/sim/kv.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { skip } from '../../../base/testing/skip.ts'
 import { VirtualClock } from '../testing/virtual-clock.ts'
 import type { Changelog, Changes } from './changelog.ts'
 import type { CommittedStore, StoredValue } from './committed-store.ts'
@@ -230,7 +232,8 @@ describe('libraries/streams/state/store-opener', () => {
     assert.equal(log.reads.at(-1), 102, 'it reuses the state of the first')
   })
 
-  it('continues when its directory is deleted while it runs', async () => {
+  it('continues when its directory is deleted while it runs', async function () {
+    if (process.platform === 'win32') skip(this, 'Windows does not delete the files of a store')
     const running = real()
     const store = await running.open()
     fs.rmSync(root, { recursive: true })
