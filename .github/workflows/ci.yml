@@ -27,3 +27,27 @@ jobs:
         with:
           python-version: '3.11'
       - run: bash .ci/run
+
+  # The two commands of the README, on the platforms of laptops.
+  readme:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [windows-2025, macos-15, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    defaults:
+      run:
+        # PowerShell would remove the `--` between the arguments.
+        shell: bash
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+          cache: npm
+      # The cluster stops when the command after the second `--` exits.
+      - run: npm ci && npm start -- -- npx odradek demo --seconds 5
+      - run: npm ci && npm test

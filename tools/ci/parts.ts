@@ -178,6 +178,18 @@ export const PARTS: readonly Part[] = [
     commands: ['npm run docs:site'],
   },
   {
+    name: 'windows',
+    description: 'The README in a Windows console, and `npm test`, under Wine',
+    suites: /^tools\/platforms\/windows/,
+    commands: ['tools/platforms/test-on-windows.sh'],
+  },
+  {
+    name: 'platforms',
+    description: 'The README on ARM64, musl, pnpm, Yarn, Bun and Deno, and `npm test` as on macOS',
+    suites: /^tools\/platforms\//,
+    commands: ['tools/platforms/macos.sh npm test', 'tools/platforms/only-node.sh'],
+  },
+  {
     name: 'suites',
     description: 'Every suite that no other part selects, such as those of the console',
     suites: /./,

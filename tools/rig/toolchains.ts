@@ -72,7 +72,7 @@ export async function run(
   return { code, stdout: `${Buffer.concat(stdout)}`, stderr: `${Buffer.concat(stderr)}` }
 }
 
-async function mustRun(...args: Parameters<typeof run>): Promise<string> {
+export async function mustRun(...args: Parameters<typeof run>): Promise<string> {
   const { code, stdout, stderr } = await run(...args)
   if (code === 0) return stdout
   const outputTail = `${stdout}\n${stderr}`.trim().split('\n').slice(-8).join('\n')
@@ -97,7 +97,7 @@ export function requireCommands(...names: string[]): void {
 const inPreparation = new Map<string, Promise<void>>()
 
 /** Builds the cache directory once. An incomplete directory is rebuilt. */
-async function cached(
+export async function cached(
   name: string,
   keyFiles: readonly string[],
   make: (directory: string) => Promise<void>,

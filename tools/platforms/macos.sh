@@ -1,0 +1,56 @@
+#!/usr/bin/env bash
+# Usage: tools/platforms/macos.sh COMMAND...
+# Runs a Node program in an imitation of macOS, in mount and network namespaces of its own. There is
+# no /proc, the only address is 127.0.0.1, the temporary directory has a long path behind a symbolic
+# link, each fsync takes 20 ms, and `openssl` has the defaults of LibreSSL 3.3.
+set -euo pipefail
+tools=$(cd "$(dirname "$0")" && pwd)
+if [ -z "${IMITATION:-}" ]; then
+  . "$tools/need.sh"
+  need root unshare ip cc ps openssl
+  IMITATION=$(mktemp -d)
+  trap 'rm -rf "$IMITATION"' EXIT
+  IMITATION=$IMITATION unshare --mount --net "$0" "$@"
+  exit
+fi
+
+folders=folders/zz/zyxvpxvq6csfxvn_n0000000000000/T
+mkdir -p "$IMITATION"/{bin,proc} "$IMITATION/private/var/$folders"
+ln -s private/var "$IMITATION/var"
+
+cc -shared -fPIC -x c -o "$IMITATION/slow-fsync.so" - <<'END'
+#include <sys/syscall.h>
+#include <unistd.h>
+int fsync(int fd) { usleep(20000); return syscall(SYS_fsync, fd); }
+int fdatasync(int fd) { return fsync(fd); }
+END
+
+cat >"$IMITATION/bin/openssl" <<END
+#!/bin/sh
+case "\$*" in
+  *ec_param_enc*) ;;
+  *ec_paramgen_curve*) set -- "\$@" -pkeyopt ec_param_enc:explicit ;;
+esac
+exec $(command -v openssl) "\$@"
+END
+
+# The ps of Linux reads /proc, so it gets a mount namespace that has one.
+cat >"$IMITATION/bin/ps" <<END
+#!/bin/sh
+exec unshare --mount sh -c 'mount -t proc none /proc && exec $(command -v ps) "\$@"' ps "\$@"
+END
+chmod +x "$IMITATION"/bin/*
+
+ip link set lo up
+ip address del 127.0.0.1/8 dev lo
+ip address add 127.0.0.1/32 dev lo
+# Node needs two files of /proc, for its own path and for its memory usage.
+mount -t proc none "$IMITATION/proc"
+mount -t tmpfs none /proc
+mkdir /proc/self
+ln -s "$IMITATION"/proc/self/{exe,stat} /proc/self
+
+export PATH=$IMITATION/bin:$PATH TMPDIR=$IMITATION/var/$folders/ LD_PRELOAD=$IMITATION/slow-fsync.so
+export NODE_OPTIONS="--require \"$tools/macos-preload.cjs\""
+unset IMITATION
+exec "$@"

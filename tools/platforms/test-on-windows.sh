@@ -1,0 +1,24 @@
+#!/usr/bin/env bash
+# Usage: tools/platforms/test-on-windows.sh [ARGUMENT OF npm test]...
+# Builds a copy of the working tree under Wine, and runs `npm test` there. To keep the copy for the
+# next run, set PREFIX to a directory.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+tools=$PWD/tools/platforms
+. "$tools/need.sh"
+need wine ld rsync
+if [ -z "${PREFIX:-}" ]; then
+  PREFIX=$(mktemp -d)
+  trap 'WINEPREFIX=$PREFIX wineserver --kill || true; rm -rf "$PREFIX"' EXIT
+fi
+"$tools/wine.sh" "$PREFIX" true
+copy="$PREFIX/drive_c/Zoë Müller/odradek"
+mkdir -p "$copy"
+rsync --archive --delete --exclude={.git,/dist,/node_modules} . "$copy"
+cd "$copy"
+[ -d node_modules ] || npm ci --os=win32 --cpu=x64 --no-audit --no-fund
+: >"$PREFIX/drive_c/log"
+"$tools/wine.sh" "$PREFIX" wine node.exe "Z:$tools/wine-piped.cjs" 'C:\log' npm test -- "$@" \
+  </dev/null &>/dev/null &
+tail --pid=$! -n +1 -f "$PREFIX/drive_c/log"
+wait $!
