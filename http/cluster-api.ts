@@ -2,7 +2,7 @@
 
 import type { PrometheusMetrics } from '../base/real/exposition.ts'
 import type { World } from '../base/world.ts'
-import type { ScrapedNode } from '../node/metrics/source.ts'
+import type { Node } from '../node/node.ts'
 import type { NodeView } from '../node/node-view.ts'
 import { httpTokensOf } from '../node/security/oauth-verifier.ts'
 import { ACCESS_HANDLERS } from './cluster/access.ts'
@@ -32,7 +32,7 @@ import { serveQueries, UserCluster } from './cluster/user-cluster.ts'
 import { DecoderPool } from './decoder/decoder-pool.ts'
 import { schemaDirectoryOf } from './decoder/schema-sources.ts'
 import { type FaultControl, faultHandlers } from './dev-faults.ts'
-import { type Drainable, drainHandler } from './drain.ts'
+import { drainHandler } from './drain.ts'
 import { startDiagnosis } from './health/handlers.ts'
 import { nodeStateHandlers } from './node-state.ts'
 import { readinessOf } from './readiness.ts'
@@ -75,7 +75,7 @@ export interface ApiOptions {
 
 /** The node answers the queries of other nodes even if it has no HTTP port of its own. */
 export function clusterApi(
-  node: NodeView & Drainable & ScrapedNode,
+  node: Node,
   world: World,
   { metrics, faults, drainToken }: ApiOptions,
 ): Api & { readonly registry: RegistryApi } {
@@ -89,7 +89,7 @@ export function clusterApi(
   const diagnosis = startDiagnosis(node, world, reader)
   const nodeState = nodeStateHandlers(node)
   const handlers: Handlers = {
-    ...scrapeHandlers(node, world, metrics, diagnosis.sampler),
+    ...scrapeHandlers(node, world, metrics),
     ...scrapeTargetHandlers(),
     ...nodeState,
     monitoredThroughput: nodeState.throughput,

@@ -4,9 +4,10 @@ import { isInternalTopic } from '../base/wire/topic-names.ts'
 import type { ClientPermissions } from '../kafka/client-permissions.ts'
 import { brokerSetting } from '../kafka/config/settings.ts'
 import type { GroupSnapshot } from '../kafka/coordinator/group/group-reads.ts'
-import { type Finding, findingOfWarning } from '../node/health/findings/finding.ts'
+import type { Finding } from '../node/health/findings/finding.ts'
 import { visible } from '../node/health/findings/visibility.ts'
 import { LISTED_MAX } from '../node/health/samples/group-census.ts'
+import { verdictOf } from '../node/health/verdict.ts'
 import type { NodeView } from '../node/node-view.ts'
 import { VERSION } from '../node/version.ts'
 import { expectPermission, HttpError } from './server/errors.ts'
@@ -44,11 +45,10 @@ function clusterHandlers(node: Source) {
           return { kind, resource, durationMs, offsets, evidence, action }
         },
       )
-      const warnings = visible<Finding>(
-        node.health.warnings().map(findingOfWarning),
-        permissions,
-      ).map(({ kind, resource, evidence, action }) => ({ kind, resource, evidence, action }))
-      return { isHealthy: all.length === 0, nodeId, findings, counts, warnings }
+      const warnings = visible<Finding>(node.health.warnings(), permissions).map(
+        ({ kind, resource, evidence, action }) => ({ kind, resource, evidence, action }),
+      )
+      return { isHealthy: verdictOf(all).status !== 'degraded', nodeId, findings, counts, warnings }
     },
 
     localCluster() {

@@ -21,9 +21,9 @@ import { GroupMember } from '../libraries/client/group-member.ts'
 import { Producer } from '../libraries/client/producer.ts'
 import { Symptoms } from '../node/health/findings/finding.ts'
 import { GroupCensus } from '../node/health/samples/group-census.ts'
-import { FAMILIES, registerFamilies, sourceOf } from '../node/metrics/all.ts'
+import { FAMILIES, registerFamilies } from '../node/metrics/all.ts'
 import { KAFKA_FAMILIES } from '../node/metrics/kafka.ts'
-import type { Family, ScrapedNode, ScrapedPartition } from '../node/metrics/source.ts'
+import { type Family, Source } from '../node/metrics/source.ts'
 import { Node } from '../node/node.ts'
 import { RpcProbe } from '../node/peers/rpc-probe.ts'
 import { GrpcRpc } from '../proto/rpc.ts'
@@ -60,12 +60,13 @@ const world = realWorld({
 })
 
 /** Creates a node with the given number of partitions, each with distinct values. */
-function nodeWith(partitionCount: number, level = 'auto'): ScrapedNode {
+function nodeWith(partitionCount: number, level = 'auto'): Node {
   const partitions = Array.from({ length: partitionCount }, (_, i) => partition(i))
   const rows = partitions.map(({ index }) => image(index))
   const draft = EMPTY_IMAGE.topics.draft()
   draft.set('orders', { name: 'orders', id: 'AAAAAAAAAAAAAAAAAAAAAA', partitions: rows })
   const topics = draft.finish()
+  const brokers = new Map([1, 2, 3].map((id) => [id, { id, isFenced: false, endpoints: [] }]))
   return {
     settings: nodeSettings({ 'log.dirs': '/data', 'metrics.partition.level': level }),
     identity: { clusterId: 'c' },
@@ -73,14 +74,16 @@ function nodeWith(partitionCount: number, level = 'auto'): ScrapedNode {
     health: {
       report: () => new Symptoms().report(1, 0),
       warnings: () => [],
+      spaces: new Map(),
+      tier: {},
       failedLinks: () => [{ from: 1, to: 2, cause: 'timeout' }],
       demotions: () => new Map([[2, { cause: 'disk' }]]),
     },
     partitions: {
-      image: { ...EMPTY_IMAGE, topics, partitionCount },
+      image: { ...EMPTY_IMAGE, topics, partitionCount, brokers },
       all: () => partitions,
       doubts: () => [],
-      find: (_topic, index) => partitions[index],
+      find: (_topic: string, index: number) => partitions[index],
       reassignedLogCount: 0,
       moves: { remainingBytes: 2, results: { failed: 1 } },
     },
@@ -97,6 +100,7 @@ function nodeWith(partitionCount: number, level = 'auto'): ScrapedNode {
         fetches: { sessionCount: 0, partitions: { probe: new ShareProbe(), all: () => [] } },
       },
     },
+    mirror: { copies: [] },
     census: new GroupCensus({
       clock: realClock,
       groups: { stats: () => [] },
@@ -127,10 +131,10 @@ function nodeWith(partitionCount: number, level = 'auto'): ScrapedNode {
     elections: { preferred: 1, failover: 2, reassign: 0, unclean: 0 },
     throttledSeconds: { produce: 1.5 },
     telemetryPushes: { failed: 3 },
-  }
+  } as unknown as Node
 }
 
-function partition(index: number): ScrapedPartition {
+function partition(index: number) {
   return {
     topic: 'orders',
     index,
@@ -186,9 +190,9 @@ const image = (index: number): PartitionImage => ({
   lastKnownElr: [],
 })
 
-function pageOf(node: ScrapedNode, families: readonly Family[]): PrometheusMetrics {
+function pageOf(node: Node, families: readonly Family[]): PrometheusMetrics {
   const metrics = new PrometheusMetrics(realClock, { hasProcess: false })
-  registerFamilies(metrics, families, sourceOf(node, world))
+  registerFamilies(metrics, families, new Source(node, world))
   return metrics
 }
 
@@ -214,7 +218,7 @@ describe('node/metrics/all', () => {
   })
 
   it('exports series per partition, per topic or not at all', async () => {
-    const count = async (node: ScrapedNode, name: string) =>
+    const count = async (node: Node, name: string) =>
       (await scrape(pageOf(node, FAMILIES))).get(name)?.samples.length ?? 0
     const partitions = 'odradek_partition_records_in_total'
     const topics = 'odradek_topic_records_in_total'

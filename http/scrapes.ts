@@ -2,10 +2,11 @@
 import { CONTENT_TYPES, PrometheusMetrics } from '../base/real/exposition.ts'
 import type { World } from '../base/world.ts'
 import { ALLOW_ALL, type ClientPermissions } from '../kafka/client-permissions.ts'
-import { FAMILIES, registerFamilies, sourceOf } from '../node/metrics/all.ts'
+import { FAMILIES, registerFamilies } from '../node/metrics/all.ts'
 import { KAFKA_FAMILIES } from '../node/metrics/kafka.ts'
-import type { ScrapedNode, SourceDeps } from '../node/metrics/source.ts'
+import { Source } from '../node/metrics/source.ts'
 import { visibleSeries } from '../node/metrics/visible-series.ts'
+import type { Node } from '../node/node.ts'
 import type { Document } from './server/handlers.ts'
 
 const WARN_EVERY_MS = 3_600_000
@@ -22,13 +23,12 @@ export type Scrape = (
 
 /** `shared` is the registry that other components use too. The node's families are added to it. */
 export function scrapeHandlers(
-  node: ScrapedNode,
+  node: Node,
   world: World,
   shared: PrometheusMetrics,
-  diagnosis?: SourceDeps['diagnosis'],
 ): Record<'metrics' | 'kafkaMetrics', Scrape> {
   const { clock, logger } = world
-  const source = sourceOf(node, { ...world, diagnosis })
+  const source = new Source(node, world)
   const kafka = new PrometheusMetrics(clock, { hasProcess: false })
   registerFamilies(shared, FAMILIES, source)
   registerFamilies(kafka, KAFKA_FAMILIES, source)

@@ -140,7 +140,7 @@ export interface NodeHealth {
     readonly action: string
   }[]
   readonly warnings?: readonly (Omit<NodeHealth['findings'][number], 'durationMs' | 'offsets'> & {
-    readonly risk?: string
+    readonly risk?: string | undefined
   })[]
 }
 

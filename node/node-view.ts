@@ -2,6 +2,7 @@
  * The parts of a node that diagnosis and the HTTP API use. Each user picks the ones that it needs.
  */
 
+import type { DiskSpace } from '../base/disk.ts'
 import type { Settings } from '../kafka/config/settings.ts'
 import type { GroupCoordinator } from '../kafka/coordinator/group/group-coordinator.ts'
 import type { TransactionCoordinator } from '../kafka/coordinator/transaction/transaction-coordinator.ts'
@@ -11,7 +12,8 @@ import type { KafkaServer } from '../kafka/server/listener.ts'
 import type { ClientState } from './client-state/client-state.ts'
 import type { ClusterMember } from './cluster-member.ts'
 import type { Coordinators } from './coordination/coordinators.ts'
-import type { HealthMonitor } from './health/monitor.ts'
+import type { Finding, HealthReport } from './health/findings/finding.ts'
+import type { Guarded } from './health/findings/visibility.ts'
 import type { ClusterLags } from './health/samples/cluster-lags.ts'
 import type { ClusterThroughput } from './health/samples/cluster-throughput.ts'
 import type { GroupCensus } from './health/samples/group-census.ts'
@@ -40,10 +42,13 @@ export interface NodeView {
   readonly clientState: Pick<ClientState, 'usage' | 'mainSource'>
   readonly server: Pick<KafkaServer, 'permissionsOf' | 'probe' | 'observe' | 'counts'>
   readonly coordinators: Pick<Coordinators, 'shares'>
-  readonly health: Pick<
-    HealthMonitor,
-    'report' | 'warnings' | 'findings' | 'demotions' | 'isOutdated'
-  >
+  readonly health: {
+    readonly isOutdated: boolean
+    readonly spaces: ReadonlyMap<string, DiskSpace>
+    report(): HealthReport
+    warnings(): Guarded<Finding>[]
+    findings(): Guarded<Finding>[]
+  }
   readonly store: { readonly lastEnd: 'none' | 'stopped' | 'crashed' }
   readonly replicationProbe: { readonly objections: number }
   readonly backups?: { readonly ageMs: number | undefined; readonly intervalMs: number | undefined }

@@ -88,7 +88,7 @@ function readTests(authority: () => TestAuthority): void {
       const authorities = readFileSync(path, 'utf8')
       const read = readCertificates({ chain: pem, key: pem, authorities }, 7, realClock.nowMs())
       assert.deepEqual(read.identity, { nodeId: 7, clusterId: CLUSTER })
-      const days = (read.expiresAtMs - realClock.nowMs()) / 86_400_000
+      const days = (read.expiryAt(realClock.nowMs()) - realClock.nowMs()) / 86_400_000
       assert.ok(days > 820 && days < 826)
     })
 
@@ -132,17 +132,23 @@ function readTests(authority: () => TestAuthority): void {
         const caEndMs = Date.parse(new X509Certificate(authorities).validTo)
         const texts = { chain: pem, key: pem, authorities }
         for (const nowMs of [realClock.nowMs(), caEndMs + 1]) {
-          assert.equal(readCertificates(texts, 1, nowMs).expiresAtMs, caEndMs)
-          assert.equal(readServerCertificate(texts, nowMs).expiresAtMs, caEndMs)
+          assert.equal(readCertificates(texts, 1, nowMs).expiryAt(nowMs), caEndMs)
+          assert.equal(readServerCertificate(texts, nowMs).expiryAt(nowMs), caEndMs)
           const inChain = { chain: pem + authorities, key: pem }
-          assert.equal(readServerCertificate(inChain, nowMs).expiresAtMs, caEndMs)
+          assert.equal(readServerCertificate(inChain, nowMs).expiryAt(nowMs), caEndMs)
         }
         // A trusted certificate that has not signed for this node matters only until it expires.
         const other = ca.client('other').chain
         const otherEndMs = Date.parse(new X509Certificate(other).validTo)
         const both = { ...texts, authorities: authorities + other }
-        assert.equal(readCertificates(both, 1, realClock.nowMs()).expiresAtMs, otherEndMs)
-        assert.equal(readCertificates(both, 1, otherEndMs + 1).expiresAtMs, caEndMs)
+        const nowMs = realClock.nowMs()
+        for (const loaded of [
+          readCertificates(both, 1, nowMs),
+          readServerCertificate(both, nowMs),
+        ]) {
+          assert.equal(loaded.expiryAt(nowMs), otherEndMs)
+          assert.equal(loaded.expiryAt(otherEndMs + 1), caEndMs, 'without loading the files again')
+        }
       } finally {
         ca.remove()
       }

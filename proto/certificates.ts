@@ -7,6 +7,9 @@ import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { UserError } from '../base/errors.ts'
 import type { RpcIdentity } from '../base/rpc.ts'
 
+/** Returns the earliest expiry of a certificate and of the CAs that it relies on at a time. */
+export type Expiry = (nowMs: number) => number
+
 /** A node's TLS credentials, in PEM format. */
 export interface NodeCertificates {
   /** The node's certificate, followed by any intermediate CA certificates. */
@@ -17,8 +20,7 @@ export interface NodeCertificates {
   readonly authorities: string
   /** The identity in the node's certificate. */
   readonly identity: RpcIdentity
-  /** The earliest expiry of the certificate and of the CAs that the node relies on. */
-  readonly expiresAtMs: number
+  readonly expiryAt: Expiry
 }
 
 export interface CertificateTexts {
@@ -35,7 +37,7 @@ export interface ServerCertificate {
   readonly chain: string
   /** The unencrypted private key, in PEM format. */
   readonly key: string
-  readonly expiresAtMs: number
+  readonly expiryAt: Expiry
 }
 
 const EXAMPLE = 'generate certificates with `odradek certs node`'
@@ -66,14 +68,14 @@ export function readCertificates(
         'use the certificate that was issued for this node',
     )
   }
-  const expiresAtMs = earliestExpiry(certificates, trusted, nowMs)
+  const expiryAt = earliestExpiry(certificates, trusted, nowMs)
   if (!isSigned(certificates, trusted)) {
     throw new UserError(
       'the certificate of this node is not signed by a CA in ssl.truststore, so no other node ' +
         `would trust it: give all nodes the ca.pem that signed their certificates, or ${EXAMPLE}`,
     )
   }
-  return { chain, key: pemOf(key), authorities, identity, expiresAtMs }
+  return { chain, key: pemOf(key), authorities, identity, expiryAt }
 }
 
 /** Like `readCertificates`, but without the identity and CA checks. Throws `UserError`. */
@@ -85,7 +87,7 @@ export function readServerCertificate(
   const certificates = certificatesIn(chain, 'the certificate of this node')
   const trusted = authorities === undefined ? [] : certificatesIn(authorities, 'the CA certificate')
   const key = keyOf(certificates[0]!, texts)
-  return { chain, key: pemOf(key), expiresAtMs: earliestExpiry(certificates, trusted, nowMs) }
+  return { chain, key: pemOf(key), expiryAt: earliestExpiry(certificates, trusted, nowMs) }
 }
 
 /**
@@ -97,8 +99,8 @@ export function readServerCertificate(
 function earliestExpiry(
   chain: readonly X509Certificate[],
   trusted: readonly X509Certificate[],
-  nowMs: number,
-): number {
+  loadedMs: number,
+): Expiry {
   const all = [...chain.slice(1), ...trusted]
   const latest = new Map<string, number>()
   for (const { subject, validTo } of all) {
@@ -112,8 +114,11 @@ function earliestExpiry(
     const candidates = anchors.length > 0 ? anchors : all.filter(({ subject }) => subject === name)
     for (const { issuer } of candidates) issuers.add(issuer)
   }
-  const ends = [...latest].filter(([name, endMs]) => issuers.has(name) || endMs > nowMs)
-  return Math.min(endOf(chain[0]!, nowMs), ...ends.map(([, endMs]) => endMs))
+  const ownEndMs = endOf(chain[0]!, loadedMs)
+  return (nowMs) => {
+    const ends = [...latest].filter(([name, endMs]) => issuers.has(name) || endMs > nowMs)
+    return Math.min(ownEndMs, ...ends.map(([, endMs]) => endMs))
+  }
 }
 
 const pemOf = (key: KeyObject) => key.export({ type: 'pkcs8', format: 'pem' }).toString()

@@ -2,6 +2,7 @@
  * A node starts on a completely full ext4, XFS or btrfs file system, serves its records, and frees
  * space when a topic or records are deleted. Needs root, xfsprogs and btrfs-progs.
  */
+
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -14,6 +15,7 @@ import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
 import { ZERO_UUID } from '../../base/wire/schema.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { Producer } from '../../libraries/client/producer.ts'
+import { diskSymptoms } from '../../node/health/rules/shortages.ts'
 import { Shortages } from '../../node/health/samples/shortages.ts'
 import { produceError, produceFrame, recordBatch } from '../../tools/rig/frames.ts'
 import { type ServerProcess, startServer, temporaryDirectory } from '../../tools/rig/processes.ts'
@@ -94,14 +96,12 @@ for (const kind of Object.keys(FILE_SYSTEMS) as FileSystem[]) {
       const disks = { clock: realClock, disk: new RealDisk(), directories: [disk.directory] }
       const shortages = new Shortages({
         ...disks,
-        nodeId: 1,
         probe: { fullDiskRejections: 0 },
         isRejectingClients: () => false,
-        topClient: () => '',
       })
       const isReported = () => {
         shortages.sample()
-        return [...shortages.symptoms()].some(({ kind }) => kind === 'disk-full')
+        return [...diskSymptoms(shortages, disks.directories)].length > 0
       }
       await server.kill()
       disk.exhaust()

@@ -42,9 +42,7 @@ export interface NodeHealth {
   /** Includes the findings that the node did not list. */
   readonly findingCount: number
   readonly findings: readonly NodeFinding[]
-  readonly warnings?: readonly ClusterWarning[]
-  /** Whether a warning concerns topics that have a single replica. */
-  readonly risksRecords?: boolean
+  readonly warnings?: readonly (ClusterWarning & { readonly risk: string })[]
   /** Set if the node is unreachable because this client rejects its certificate. */
   readonly rejection?: string | undefined
 }
@@ -84,10 +82,10 @@ export async function healthOfNode(cluster: Cluster, broker: Broker): Promise<No
     status: 'checked',
     findingCount: health.findingCount,
     findings,
-    warnings: warnings.map(({ risk: _, ...warning }) => warning),
-    risksRecords: warnings.some(({ risk, evidence }) =>
-      risk === '' ? evidence.endsWith(SINGLE_REPLICA_RISK) : risk === 'records',
-    ),
+    warnings: warnings.map((one) => ({
+      ...one,
+      risk: one.risk || (one.evidence.endsWith(SINGLE_REPLICA_RISK) ? 'records' : ''),
+    })),
   }
 }
 

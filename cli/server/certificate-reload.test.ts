@@ -16,7 +16,7 @@ describe('cli/server/certificate-reload', () => {
       used,
       logger,
       refuses: false,
-      reloader: undefined as unknown as CertificateReloader<{ text: string; expiresAtMs: number }>,
+      reloader: undefined as unknown as CertificateReloader<{ text: string; expiryAt(): number }>,
     }
     self.reloader = new CertificateReloader({
       logger,
@@ -26,7 +26,7 @@ describe('cli/server/certificate-reload', () => {
         self.loads++
         const text = read('node.pem').toString()
         if (text === 'half') throw new UserError('half written')
-        return { text, expiresAtMs: endsMs }
+        return { text, expiryAt: () => endsMs }
       },
       use: ({ text }) => {
         if (self.refuses) throw Object.assign(new Error('no key'), { code: 'ERR_OSSL' })

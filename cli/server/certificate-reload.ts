@@ -2,10 +2,14 @@
  * Polls the certificate files and reloads them when they change, for both client and inter-node
  * connections. Also warns before this node's certificate expires.
  */
+
 import { messageOf, UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
+import type { ServerCertificate } from '../../proto/certificates.ts'
 
-export interface CertificateReloaderDeps<T extends { readonly expiresAtMs: number }> {
+export type Expiring = Pick<ServerCertificate, 'expiryAt'>
+
+export interface CertificateReloaderDeps<T extends Expiring> {
   readonly logger: Logger
   /** Reads a file. */
   read(path: string): Buffer
@@ -20,7 +24,7 @@ const POLL_MS = 10_000
 const DAY_MS = 86_400_000
 const EXPIRY_WARNING_DAYS = 30
 
-export class CertificateReloader<T extends { readonly expiresAtMs: number }> {
+export class CertificateReloader<T extends Expiring> {
   readonly #deps: CertificateReloaderDeps<T>
   /** The file contents as of the last load. An empty map forces a reload. */
   #files = new Map<string, Buffer>()
@@ -51,7 +55,7 @@ export class CertificateReloader<T extends { readonly expiresAtMs: number }> {
       if (JSON.stringify(found) !== JSON.stringify(this.current)) {
         use(found)
         this.current = found
-        const until = new Date(found.expiresAtMs).toISOString()
+        const until = new Date(found.expiryAt(this.#deps.nowMs())).toISOString()
         logger.info('Reloaded the TLS certificates', { event: 'tls.certificates_reloaded', until })
       }
       this.#lastError = ''
@@ -94,7 +98,7 @@ export class CertificateReloader<T extends { readonly expiresAtMs: number }> {
 
   #warnIfExpiring(): void {
     const nowMs = this.#deps.nowMs()
-    const days = Math.floor((this.current.expiresAtMs - nowMs) / DAY_MS)
+    const days = Math.floor((this.current.expiryAt(nowMs) - nowMs) / DAY_MS)
     if (days >= EXPIRY_WARNING_DAYS || nowMs - this.#warnedAtMs < DAY_MS) return
     this.#warnedAtMs = nowMs
     this.#deps.logger.warn("This node's TLS certificate or a CA expires soon; renew it", {

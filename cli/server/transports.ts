@@ -1,4 +1,5 @@
 /** Creates a node's client and inter-node transports, with TLS where it is configured. */
+
 import { readFileSync } from 'node:fs'
 import { UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
@@ -16,6 +17,7 @@ import {
 import type { NodeCertificates } from '../../proto/certificates.ts'
 import type { TlsVersions } from '../../proto/link-certificates.ts'
 import { GrpcRpc } from '../../proto/rpc.ts'
+import type { Expiring } from './certificate-reload.ts'
 import { CertificateReloader } from './certificate-reload.ts'
 
 export interface Transports {
@@ -33,10 +35,6 @@ interface TlsFailures {
   count: number
   remote: string
   reason: string
-}
-
-interface Expiring {
-  readonly expiresAtMs: number
 }
 
 /** The name of the HTTP port in messages. */
@@ -109,7 +107,10 @@ export function transportsOf(settings: Settings, logger: Logger): Transports {
 }
 
 /** Loads all certificates. `expiresAtMs` is infinite if none are configured. Throws UserError. */
-export function certificatesOf(settings: Settings, read: (path: string) => Buffer): Expiring {
+export function certificatesOf(
+  settings: Settings,
+  read: (path: string) => Buffer,
+): { expiresAtMs: number } {
   const all: Expiring[] = tlsClientListeners(settings).map((name) =>
     loadFor(name, settings, read, (deps) => clientCertificate(deps, name)),
   )
@@ -123,7 +124,8 @@ const hasHttpTls = (settings: Settings) =>
   (settings.httpAddress ?? settings.address('schema.registry.address')) !== undefined &&
   settings.text('http.tls') === 'node'
 
-const firstExpiry = (all: readonly Expiring[]) => Math.min(...all.map((one) => one.expiresAtMs))
+const firstExpiry = (all: readonly Expiring[]) =>
+  Math.min(...all.map((one) => one.expiryAt(realClock.nowMs())))
 
 function tlsClientListeners(settings: Settings): string[] {
   const names = settings.clientListeners.map(({ name }) => name)

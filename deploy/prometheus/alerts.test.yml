@@ -480,6 +480,24 @@ tests:
       - expr: count(ALERTS{alertname="OfflinePartitions", alertstate="firing"}) > bool 0
         eval_time: 1150s
         exp_samples: [{labels: '{}', value: 1}]
+  - name: OfflinePartitions names the topics in one alert
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{cluster="a",kind="offline-partitions",resource="cluster"}'
+        values: '0x6'
+      - series: 'odradek_finding_seconds{cluster="a",kind="offline-partitions",resource="cluster",topic="orders"}'
+        values: '0x6'
+      - series: 'odradek_finding_seconds{cluster="a",kind="offline-partitions",resource="cluster",topic="audit"}'
+        values: '0x6'
+    alert_rule_test:
+      - alertname: OfflinePartitions
+        eval_time: 60s
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: critical}
+            exp_annotations:
+              summary: 'Some partitions have no leader. Their topics include audit, orders.'
+              description: 'Clients cannot produce to or consume from these partitions.'
+              runbook_url: 'docs/operate/runbooks.md#offlinepartitions'
   - name: OfflinePartitions stays quiet
     interval: 10s
     input_series:

@@ -36,7 +36,8 @@ const NODE = {
   id: int(),
   state: oneOf(
     ['up', 'unreachable', 'down', 'stopping'],
-    'An unreachable node did not respond to this request; a node that is down has been fenced.',
+    'An unreachable node did not respond to this request; a node that is down has been fenced, ' +
+      'and may still be running.',
   ),
   status: nullable(text(), '`running` or `fenced`, if the process of the node responds.'),
   slowCause: nullable(

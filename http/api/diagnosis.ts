@@ -42,6 +42,8 @@ export const Finding = named('Finding', {
         'stale one, and the cause of rejected requests.',
     ),
   ),
+  topics: optional(list(text(), 'For offline partitions: up to ten of their topics.')),
+  risk: optional(oneOf(['records', 'availability'], 'What too few replicas put at risk.')),
   evidence: text('What was observed.'),
   action: text('What to do about it.'),
   details: list(object({ label: text(), value: text() })),
@@ -58,6 +60,11 @@ export const Finding = named('Finding', {
 export type Finding = Infer<typeof Finding>
 
 export const Findings = named('Findings', {
+  verdict: object({
+    status: oneOf(['healthy', 'warning', 'degraded']),
+    summary: text('Completes the sentence "The cluster is".'),
+    isComplete: bool('False without Describe on the cluster, which hides most findings.'),
+  }),
   findings: list(Finding, 'Failed nodes and their consequences, then the rest by harm.'),
   unknown: list(
     object({ kind: text(), reason: text() }),

@@ -659,7 +659,10 @@ const DIAGNOSIS_ROUTES = {
     method: 'GET',
     path: 'cluster/findings',
     summary: 'List the problems of the cluster, with evidence and advice',
-    request: NOTHING,
+    request: object({
+      group: optional(text('Lists only the findings about this group.')),
+      topic: optional(text('Lists only the findings about this topic.')),
+    }),
     response: Findings,
   },
   timeline: {

@@ -12,6 +12,7 @@ import {
   RESOURCE,
 } from '../../kafka/metadata/image/image.ts'
 import { requiredIsr } from '../../kafka/metadata/partitions/partition-change.ts'
+import { isRunning } from '../../node/health/samples/metadata.ts'
 import type { NodeSummary, PartitionHealth } from '../api/cluster.ts'
 import type { Rates } from './rates.ts'
 import type { UserCluster } from './user-cluster.ts'
@@ -77,12 +78,11 @@ export function nodeSummaries(cluster: UserCluster, rates: Rates): NodeSummary[]
     else if (rates.unreachableNodes.includes(id)) state = 'unreachable'
     else if (broker.isInControlledShutdown) state = 'stopping'
     const isHeard = state === 'up' || state === 'stopping'
-    const responds = id === node.settings.nodeId || node.member.mesh.peers.isUp(id)
     const address = cluster.address(id)
     return {
       id,
       state,
-      status: responds ? statusOf(broker) : null,
+      status: isRunning(node, id) ? statusOf(broker) : null,
       slowCause: demotedNodes(image).get(id)?.cause ?? null,
       isController: node.quorum.leaderId === id,
       isVoter: voters.includes(id),

@@ -12,7 +12,9 @@ const LISTED_MAX = 100
 
 type Affected = RestartCheck['affected'][number]
 
-export type RestartCandidate = Pick<NodeSummary, 'id' | 'state' | 'isVoter'>
+export type RestartCandidate = Pick<NodeSummary, 'id' | 'state' | 'isVoter'> & {
+  readonly status?: string | null
+}
 
 export interface TopicState {
   readonly name: string
@@ -80,10 +82,10 @@ function risksOf(affected: readonly Affected[]): string[] {
 }
 
 function verdictOf(
-  { id, state }: RestartCandidate,
+  { id, state, status }: RestartCandidate,
   risks: readonly string[],
 ): Pick<RestartCheck, 'verdict' | 'reasons'> {
-  if (state === 'down') return { verdict: 'down', reasons: [`Node ${id} is down.`] }
+  if (state === 'down') return { verdict: 'down', reasons: [`Node ${id} is ${status ?? 'down'}.`] }
   if (state === 'stopping') return { verdict: 'down', reasons: [`Node ${id} is shutting down.`] }
   if (state === 'unreachable') {
     const reason = `Node ${id} did not respond, so it is not known what still depends on it.`

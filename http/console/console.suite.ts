@@ -493,7 +493,7 @@ describe('console', () => {
     ]) {
       test(`shows a node that is ${state!.toLowerCase()}, and loses no record`, async () => {
         await tab.visit('')
-        await tab.sees('The cluster is working, but has warnings')
+        await tab.sees('The cluster is working, but topics with one replica can lose records')
         await tab.press(`${action} node 2`)
         await tab.seesRow('Node 2', state!, 'Down', 'Leads 0')
         await tab.sees('Node 2 is down')
@@ -503,7 +503,7 @@ describe('console', () => {
         await tab.assertAccessible()
         await tab.press(`${undo} node 2`)
         await tab.visit('')
-        await tab.sees('The cluster is working, but has warnings')
+        await tab.sees('The cluster is working, but topics with one replica can lose records')
         await tab.seesRow(/Lost records\s*0/)
       })
     }

@@ -22,12 +22,10 @@ import { isDark, isUtc, toggleTheme, toggleZone } from './preferences.ts'
 import { href } from './route.ts'
 import { SECTIONS } from './sections.ts'
 import { closeDialog, Overlays, openDialog, toast } from './ui/dialog.tsx'
-import { findings, withoutConsequences } from './ui/findings.tsx'
+import { FINDINGS_POLL_MS, findings, rowsOf } from './ui/findings.tsx'
 import { Brand, Icon, IconButton } from './ui/icon.tsx'
 import { Empty, Page } from './ui/layout.tsx'
 import { Badge, Text } from './ui/text.tsx'
-
-const FINDINGS_POLL_MS = 3000
 
 const openPalette = () => openDialog(<Palette />)
 const openHelp = () => openDialog(<Shortcuts />)
@@ -83,9 +81,9 @@ function FindingCount() {
       findings.value = {}
     }
   }, [resource])
-  const problems = withoutConsequences(resource.data?.findings ?? []).filter(
-    ({ severity }) => severity !== 'info',
-  )
+  const problems = rowsOf(resource.data?.findings ?? [])
+    .map(([first]) => first!)
+    .filter(({ severity }) => severity !== 'info')
   if (problems.length === 0) return null
   return (
     <Badge tone={problems.some(({ severity }) => severity === 'critical') ? 'bad' : 'warn'}>

@@ -270,15 +270,12 @@ describe('http/health/findings: consumers', function () {
       .sort()
     for (const name of names) await commitAs(name, 'orders', 0)
     await world.runFor(380_000)
-    const [id, { node, diagnosis }] = [...nodes].find(
-      ([, one]) => one.node.groups.phase(0) === 'active',
-    )!
+    const [id, { node }] = [...nodes].find(([, one]) => one.node.groups.phase(0) === 'active')!
     const own = world.host(`node-${id}`).world
     const { metrics } = scrapeHandlers(
       node,
       own,
       new PrometheusMetrics(own.clock, { hasProcess: false }),
-      diagnosis.sampler,
     )
     const { pieces } = await run(metrics({}, { principal: ANONYMOUS, permissions: ALLOW_ALL }))
     assert.equal(
@@ -651,7 +648,7 @@ describe('http/health/findings: partitions', function () {
     const [cause, ...rest] = await api(controller).findings()
     assert.deepEqual([cause!.kind, cause!.subject], ['node-down', { node: victim }])
     const summaries = cause!.consequences!.map(({ summary }) => summary).join('; ')
-    assert.match(summaries, /1 partition is offline; 6 partitions are not writable; .*under-repl/)
+    assert.match(summaries, /offline in topic lonely; 6 partitions are not writable; .*under-repl/)
     const labels = rest.map(({ kind, causeNode }) => causeNode ?? kind)
     assert.match(
       labels.join(),

@@ -3,32 +3,43 @@
 import { durationText } from '../../base/units.ts'
 import { MAX_WAIT_DEFAULT_MS } from '../../kafka/config/group-settings.ts'
 import { rankOf } from '../../node/health/findings/catalogue.ts'
-import { groupedByCause } from '../../node/health/findings/causes.ts'
 import { LISTED_PER_KIND_MAX } from '../../node/health/findings/finding.ts'
 import { detailsOf, visible } from '../../node/health/findings/visibility.ts'
 import { availabilityFindings } from '../../node/health/rules/availability.ts'
+import { groupedByCause } from '../../node/health/rules/causes.ts'
 import { DISK_HISTORY_MIN_MS } from '../../node/health/rules/disk-filling.ts'
-import { HOT_MINUTES } from '../../node/health/rules/hot-partition.ts'
 import type { Sampler } from '../../node/health/sampler.ts'
+import { HOT_MINUTES } from '../../node/health/samples/inflows.ts'
+import { isRunning } from '../../node/health/samples/metadata.ts'
 import { MINUTE_MS } from '../../node/health/samples/series.ts'
+import type { Judged } from '../../node/health/verdict.ts'
+import { NO_CONTROLLER, verdictOf } from '../../node/health/verdict.ts'
 import type { Finding, Findings } from '../api/diagnosis.ts'
+import type { RequestOf } from '../api/routes.ts'
 import { compare } from '../cluster/lists.ts'
 import { listTransactions } from '../cluster/transactions.ts'
 import type { NodeQuery } from '../cluster/user-cluster.ts'
+import { nodeUnion } from '../cluster/user-cluster.ts'
 import type { ApiContext } from '../server/handlers.ts'
 import type { FrequentKeys } from './frequent-keys.ts'
-import { hangingTransactions, STALL_KIND, type Stall, stallsOf } from './hanging-transaction.ts'
+import { hangingTransaction, STALL_KIND, type Stall, stallsOf } from './hanging-transaction.ts'
 
 const SEVERITIES = ['critical', 'warning', 'info']
 /** Keys are sampled for this many hot partitions, which bounds the reads of one request. */
 const KEY_SAMPLES_MAX = 3
+/** Bounds a response. A request for one group or topic finds the remaining findings. */
+const LISTED_MAX = 1000
 const HISTORY_NEEDED_MS = {
   'stuck-consumer': MAX_WAIT_DEFAULT_MS,
   'hot-partition': HOT_MINUTES * MINUTE_MS,
   'disk-filling': DISK_HISTORY_MIN_MS,
 }
 
+type Filter = RequestOf<'findings'>
+
 interface NodeReport {
+  /** One of each sort of finding, including hidden ones. It needs Describe on the cluster. */
+  readonly judged?: readonly Judged[]
   readonly findings: readonly Finding[]
   /** The number of findings that are not listed, by kind. */
   readonly omitted: Readonly<Record<string, number>>
@@ -40,7 +51,7 @@ interface NodeReport {
 }
 
 export class ClusterFindings {
-  readonly reportQuery: NodeQuery<object, NodeReport>
+  readonly reportQuery: NodeQuery<Filter, NodeReport>
   readonly #sampler: Sampler
   readonly #keys: FrequentKeys
 
@@ -49,47 +60,62 @@ export class ClusterFindings {
     this.#keys = keys
     this.reportQuery = {
       name: 'diagnosis-report',
-      answer(_request, node, permissions) {
-        const isShown = ({ topic }: { topic: string }) =>
-          permissions.allows('describe', 'topic', topic)
-        const health = node.health.findings()
-        const others = health.filter(({ kind }) => kind !== STALL_KIND)
+      answer(filter, node, permissions) {
+        const all = [...node.health.findings(), ...sampler.findings()]
+        const others = all.filter(({ kind }) => kind !== STALL_KIND)
         return {
-          ...limited(visible<Finding>([...others, ...sampler.findings()], permissions)),
-          stalls: stallsOf(health, node).filter(isShown),
+          ...limited(visible<Finding>(others, permissions), filter),
+          judged: permissions.allows('describe', 'cluster') ? sortsOf(all) : [],
+          stalls: stallsOf(all, node, permissions),
           busyTopics: [],
-          undecidedTopics: sampler.traffic.undecidedTopics.filter((topic) => isShown({ topic })),
+          undecidedTopics: sampler.undecidedTopics.filter((topic) =>
+            permissions.allows('describe', 'topic', topic),
+          ),
           historyMs: sampler.historyMs,
         }
       },
     }
   }
 
-  async gather(context: ApiContext): Promise<Findings> {
+  async gather(filter: Filter, context: ApiContext): Promise<Findings> {
     const { cluster } = context
-    const { results, unreachableNodes } = await cluster.askAll(this.reportQuery, {})
+    const { image, node, permissions } = cluster
+    // A drained node still raises alerts, and may be the controller.
+    const asked = [...image.brokers.values()].filter(
+      (one) => !one.isFenced || isRunning(node, one.id),
+    )
+    const { results } = await cluster.askAll(
+      this.reportQuery,
+      filter,
+      asked.map(({ id }) => id),
+    )
+    const unreachableNodes = nodeUnion(
+      asked.flatMap(({ id, isFenced }) => (isFenced || results.has(id) ? [] : id)),
+    )
     const reports = [...results.values()]
     const stalls = reports.flatMap((report) => report.stalls)
     const [reported, transactions] = await Promise.all([
-      this.#withKeys(
-        reports.flatMap((report) => report.findings),
-        context,
-      ),
+      this.#withKeys(withoutRepeatedLinks(reports.flatMap((report) => report.findings)), context),
       stalls.length === 0 ? undefined : listTransactions({ limit: 10_000 }, context),
     ])
-    const { findings: listed, omitted } = limited([
-      ...availabilityFindings({
-        image: cluster.image,
-        unreachableNodes,
-        isVisible: (topic) => cluster.permissions.allows('describe', 'topic', topic),
-        fencedForMs: (node) => this.#sampler.events.fencedForMs(node),
-      }),
+    const availability = this.#sampler.availability(unreachableNodes)
+    const shown = [
+      ...availabilityFindings(availability, (topic) =>
+        permissions.allows('describe', 'topic', topic),
+      ),
       ...reported,
-      ...hangingTransactions(stalls, transactions?.items ?? []),
-    ])
-    const voters = cluster.node.quorum.voters.map(({ nodeId }) => nodeId)
-    const findings = groupedByCause(listed, { image: cluster.image, voters })
+      ...stalls.map((stall) => hangingTransaction(stall, transactions?.items ?? [])),
+    ]
+    const { findings: listed, omitted } = limited(shown, filter)
+    const voters = node.quorum.voters.map(({ nodeId }) => nodeId)
+    const findings = groupedByCause(listed, { image, voters })
+    const isComplete = permissions.allows('describe', 'cluster')
+    const hidden = reports.flatMap((report) => report.judged ?? [])
     return {
+      verdict: {
+        ...verdictOf([...shown, ...hidden, ...(node.quorum.leaderId < 0 ? [NO_CONTROLLER] : [])]),
+        isComplete,
+      },
       findings: findings.map((finding, at) => {
         const { kind } = finding
         if (findings.findLastIndex((one) => one.kind === kind) !== at) return finding
@@ -117,20 +143,39 @@ export class ClusterFindings {
   }
 }
 
-/** Sorts findings by harm, and keeps a limited number of each kind. */
-function limited(all: readonly Finding[]): Pick<NodeReport, 'findings' | 'omitted'> {
-  const sorted = all.toSorted(
-    (a, b) =>
-      rankOf(a) - rankOf(b) ||
-      SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity) ||
-      compare(a.title, b.title),
-  )
+/** Both ends report the link of a fenced node. */
+function withoutRepeatedLinks(findings: readonly Finding[]): Finding[] {
+  const keyOf = (one: Finding) => (one.kind === 'link-down' ? one.resource : one)
+  return [...new Map(findings.map((one) => [keyOf(one), one])).values()]
+}
+
+function sortsOf(findings: readonly Judged[]): Judged[] {
+  const sorts = findings.map(({ kind, severity, risk }) => ({ kind, severity, risk }))
+  return [...new Map(sorts.map((one) => [JSON.stringify(one), one])).values()]
+}
+
+/** Sorts the findings that match by harm, and keeps a limited number of each kind. */
+function limited(
+  all: readonly Finding[],
+  { group, topic }: Filter,
+): Pick<NodeReport, 'findings' | 'omitted'> {
+  const matches = ({ subject, topics }: Finding) =>
+    (group === undefined || subject.group === group) &&
+    (topic === undefined || (topics ?? [subject.topic]).includes(topic))
+  const sorted = all
+    .filter(matches)
+    .sort(
+      (a, b) =>
+        rankOf(a) - rankOf(b) ||
+        SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity) ||
+        compare(a.title, b.title),
+    )
   const counts: Record<string, number> = {}
   const omitted: Record<string, number> = {}
   const findings = sorted.filter(({ kind }) => {
     counts[kind] = (counts[kind] ?? 0) + 1
-    if (counts[kind] > LISTED_PER_KIND_MAX) omitted[kind] = counts[kind] - LISTED_PER_KIND_MAX
-    return counts[kind] <= LISTED_PER_KIND_MAX
+    if (counts[kind] > LISTED_MAX) omitted[kind] = counts[kind] - LISTED_MAX
+    return counts[kind] <= LISTED_MAX
   })
   return { findings, omitted }
 }

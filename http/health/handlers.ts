@@ -6,7 +6,7 @@ import type { World } from '../../base/world.ts'
 import { HANGING_TRANSACTION } from '../../node/health/findings/catalogue.ts'
 import { HEALTH_KINDS, Sampler } from '../../node/health/sampler.ts'
 import { NO_TREND } from '../../node/health/samples/lag-trend.ts'
-import type { NodeView } from '../../node/node-view.ts'
+import type { Node } from '../../node/node.ts'
 import type { Finding, LagTrend } from '../api/diagnosis.ts'
 import { GROUP_DETAIL } from '../cluster/group-queries.ts'
 import { type NodeQuery, OFFSETS_TOPIC, serveQueries } from '../cluster/user-cluster.ts'
@@ -21,12 +21,12 @@ export interface Diagnosis {
   readonly handlers: Required<
     Pick<Handlers, 'findings' | 'monitoredFindings' | 'timeline' | 'lagTrend'>
   >
-  readonly sampler: Sampler
   close(): void
 }
 
-export function startDiagnosis(node: NodeView, world: World, reader: RecordReader): Diagnosis {
+export function startDiagnosis(node: Node, world: World, reader: RecordReader): Diagnosis {
   const sampler = new Sampler(node, world)
+  node.health.sampler = sampler
   const findings = new ClusterFindings(sampler, new FrequentKeys(reader))
   const events = timelineQuery(sampler.events)
   const trend: NodeQuery<{ readonly group: string }, LagTrend> = {
@@ -44,11 +44,10 @@ export function startDiagnosis(node: NodeView, world: World, reader: RecordReade
   }
   serveQueries(node, [findings.reportQuery, events, trend])
   return {
-    sampler,
     handlers: {
-      findings: (_request, context) => findings.gather(context),
+      findings: (request, context) => findings.gather(request, context),
       async monitoredFindings(_request, context) {
-        const all = await findings.gather({ ...context, showsRecords: false })
+        const all = await findings.gather({}, { ...context, showsRecords: false })
         return { ...all, findings: all.findings.map(asMonitored) }
       },
       timeline: (request, { cluster }) => timelineOf(cluster, events, request),

@@ -35,7 +35,8 @@ export const GROUP_SETTINGS: readonly Setting[] = [
   ),
   long(MAX_WAIT, MAX_WAIT_DEFAULT_MS, atLeast(-1), CLUSTER).is(
     'How long records may wait for the group before a finding reports it, or -1 if neither ' +
-      'their wait nor their deletion matters. It does not affect delivery or retention.',
+      'their wait nor their deletion matters. It does not affect delivery or retention. ' +
+      'If it is set for a name that ends in `*`, it applies to all groups with that prefix.',
   ),
   int('share.assignment.interval.ms', 1000, atLeast(0), CLUSTER).hasNoEffect(
     'the assignment of a share group is computed as soon as it is needed.',

@@ -4,6 +4,8 @@ import { SKIP_RANGES, skipRanges } from './skip-ranges.ts'
 import { bool, double, int, list, long, type TopicSetting, text } from './topic-definition.ts'
 import { atLeast, between, listOf, oneOf, throttledReplicas } from './validators.ts'
 
+export const SEGMENT_BYTES_MIN = 1_048_576
+
 const KAFKA_TOPIC_SETTINGS: readonly TopicSetting[] = [
   list('cleanup.policy', 'delete', listOf(['compact', 'delete'], 'null', 'duplicates'), {
     level: 0,
@@ -145,7 +147,7 @@ const KAFKA_TOPIC_SETTINGS: readonly TopicSetting[] = [
       ],
     },
   ),
-  int('segment.bytes', { log: 'segmentBytes' }, atLeast(1_048_576), {
+  int('segment.bytes', { log: 'segmentBytes' }, atLeast(SEGMENT_BYTES_MIN), {
     level: 0,
     broker: 'log.segment.bytes',
   }).is(

@@ -85,6 +85,7 @@ function transactionsDisabled(
 }
 
 export class Coordinators {
+  readonly topics: CoordinatorTopicLookup[] = []
   readonly groups: GroupCoordinator
   readonly transactions: TransactionCoordinator
   readonly transactionCalls: TransactionCalls
@@ -104,7 +105,10 @@ export class Coordinators {
     // Mutation test: expiry-by-local-clock
     const expiryMs = () => member.mesh.time.expiryMs()
     const common = { clock, expiryMs, turn, random, logger, maybe, admitState, heapShortage }
-    const lookUp = ({ name }: InternalTopic) => new CoordinatorTopicLookup(name, partitions, topics)
+    const lookUp = ({ name }: InternalTopic) => {
+      this.topics.push(new CoordinatorTopicLookup(name, partitions, topics, logger))
+      return this.topics.at(-1)!
+    }
     const offsetsTopic = lookUp(OFFSETS_TOPIC)
     this.offsetsTopic = offsetsTopic
     this.heapShortage = heapShortage

@@ -1,5 +1,14 @@
 /** Automatic creation of internal topics and of topics that clients request by name. */
+
+import type { Logger } from '../../base/logger.ts'
+import {
+  INVALID_REPLICATION_FACTOR,
+  NONE,
+  TOPIC_ALREADY_EXISTS,
+} from '../../base/wire/error-codes.ts'
+import { errorName, isRetriableCode } from '../../base/wire/errors.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
+import { SEGMENT_BYTES_MIN } from '../../kafka/config/topic-settings.ts'
 import type { CoordinatorTopic, InternalTopic } from '../../kafka/coordinator/coordinator.ts'
 import type { AutoCreation, NodeTopics } from '../adapters/topics.ts'
 import type { Partitions } from '../replicas/partitions.ts'
@@ -51,10 +60,11 @@ function configsOf(
   settings: Settings,
   brokerCount: number,
 ): { name: string; value: string }[] {
+  const segmentBytes = Math.max(SEGMENT_BYTES_MIN, settings.number(topic.settings.segmentBytes))
   const configs = [
     ...(topic.isPruned === true ? NEVER_CLEANED : [{ name: 'cleanup.policy', value: 'compact' }]),
     { name: 'compression.type', value: 'producer' },
-    { name: 'segment.bytes', value: String(settings.number(topic.settings.segmentBytes)) },
+    { name: 'segment.bytes', value: String(segmentBytes) },
     { name: 'max.message.bytes', value: String(topic.maxMessageBytes) },
     ...(topic.configs ?? []),
   ]
@@ -67,33 +77,51 @@ function configsOf(
 }
 
 export class CoordinatorTopicLookup implements CoordinatorTopic {
-  readonly #name: string
+  /** The error with which the last attempt to create the topic was rejected for good. */
+  rejection: string | undefined
+  readonly name: string
+  readonly #logger: Logger
   readonly #partitions: Partitions
   readonly #topics: NodeTopics
   #creation: Promise<void> | undefined
 
-  constructor(name: string, partitions: Partitions, topics: NodeTopics) {
-    this.#name = name
+  constructor(name: string, partitions: Partitions, topics: NodeTopics, logger: Logger) {
+    this.#logger = logger
+    this.name = name
     this.#partitions = partitions
     this.#topics = topics
   }
 
   partitionCount(): number {
-    return this.#partitions.topic(this.#name)?.partitionCount ?? 0
+    return this.#partitions.topic(this.name)?.partitionCount ?? 0
   }
 
   create(): Promise<void> {
     this.#creation ??= this.#topics
-      .create(undefined, [this.#name])
-      .then(() => undefined)
+      .create(undefined, [this.name])
+      .then((errors) => this.#note(errors.get(this.name) ?? NONE))
       .finally(() => {
         this.#creation = undefined
       })
     return this.#creation
   }
 
+  /** A topic that has too few brokers only waits for them, and they have findings of their own. */
+  #note(code: number): void {
+    const passes = [NONE, TOPIC_ALREADY_EXISTS, INVALID_REPLICATION_FACTOR].includes(code)
+    const error = passes || isRetriableCode(code) ? undefined : errorName(code)
+    if (error !== undefined && error !== this.rejection) {
+      this.#logger.error('Failed to create the topic of a coordinator', {
+        event: 'coordinator.topic_rejected',
+        topic: this.name,
+        error,
+      })
+    }
+    this.rejection = error
+  }
+
   leader(partition: number, listener: string) {
-    const topic = this.#partitions.topic(this.#name)
+    const topic = this.#partitions.topic(this.name)
     if (topic === undefined) return undefined
     const { leaderId } = this.#partitions.leader(topic, partition)
     return this.#partitions.endpoint(leaderId, listener)

@@ -1,13 +1,13 @@
 /**
- * Computes the health findings of this node. The monitor only reads state, once per second and for
- * each report, so it adds nothing to the path of a record.
+ * The health of this node. Once per second and for each report, the monitor takes the samples of
+ * the present state and applies their rules. It only reads state, so it adds nothing to the path of
+ * a record. The sampler adds the findings that need a history.
  */
 
 import type { Clock } from '../../base/clock.ts'
-import type { Disk } from '../../base/disk.ts'
+import type { Disk, DiskSpace } from '../../base/disk.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
 import type { Demotions } from '../../kafka/metadata/image/demoted-nodes.ts'
-import type { RaftQuorum } from '../../kafka/metadata/quorum/raft-quorum.ts'
 import type { ConnectionCounts } from '../../kafka/server/connection-limits.ts'
 import type { LogStore } from '../../storage/log/store/store.ts'
 import type { ClusterMember } from '../cluster-member.ts'
@@ -22,24 +22,27 @@ import {
   type HealthReport,
   type Symptom,
   Symptoms,
-  type Warning,
 } from './findings/finding.ts'
 import type { Guarded } from './findings/visibility.ts'
-import { describeFailure, linkSymptoms, type ReportedLink, reportedLinks } from './rules/links.ts'
+import { linkSymptoms, type ReportedLink, reportedLinks } from './rules/links.ts'
+import { lostRecordWarnings } from './rules/lost-records.ts'
+import { metadataSymptoms } from './rules/metadata-log.ts'
 import { mirrorSymptoms, mirrorWarnings } from './rules/mirror.ts'
-import { PlacementReview } from './rules/placement.ts'
-import { replicaSymptoms, STALL_MS } from './rules/replicas.ts'
+import { stuckOffsetSymptom } from './rules/open-transactions.ts'
+import type { PlacementFacts } from './rules/placement.ts'
+import { placementWarnings } from './rules/placement.ts'
+import { missingCoordinators, replicaSymptoms } from './rules/replicas.ts'
+import { descriptorSymptoms, diskSymptoms } from './rules/shortages.ts'
 import { reportedDemotions, slowNodeSymptoms } from './rules/slow-nodes.ts'
 import { TierHealth } from './rules/tier.ts'
+import type { Sampler } from './sampler.ts'
 import { LostRecords } from './samples/lost-records.ts'
+import { partitionCountsOf } from './samples/metadata.ts'
 import { OpenTransactions } from './samples/open-transactions.ts'
+import { PlacementReview } from './samples/placement.ts'
 import { Shortages } from './samples/shortages.ts'
+import { isClusterWarning } from './verdict.ts'
 
-/**
- * How long a follower's metadata log may stall before it is reported. The limit allows for
- * installing a snapshot, during which the offset does not advance.
- */
-const FOLLOWER_STALL_MS = 15_000
 /** A larger cluster is scanned less often than once per second. A report always scans. */
 const PARTITIONS_PER_SECOND = 1000
 /** Less than `STALL_MS`, so that a stall must be seen three times. */
@@ -61,7 +64,12 @@ export interface HealthMonitorDeps {
 export class HealthMonitor {
   readonly openTransactions: OpenTransactions
   readonly tier: TierHealth
+  /** The space of the log directories and of the metadata directory, where it is known. */
+  readonly spaces: ReadonlyMap<string, DiskSpace>
+  /** Set while the node serves the HTTP API's queries. */
+  sampler: Sampler | undefined
   readonly #deps: HealthMonitorDeps
+  readonly #directories: readonly string[]
   readonly #symptoms = new Symptoms()
   #secondsSinceScan = 0
   readonly #shortages: Shortages
@@ -71,46 +79,33 @@ export class HealthMonitor {
   constructor(deps: HealthMonitorDeps) {
     const { clock, disk, settings, store, partitions, coordinators, member } = deps
     this.#deps = deps
-    const directories = [...new Set([...settings.logDirectories, settings.metadataDirectory])]
-    const { nodeId } = settings
+    this.#directories = [...new Set([...settings.logDirectories, settings.metadataDirectory])]
     this.#shortages = new Shortages({
-      nodeId,
       clock,
       disk,
-      directories,
+      directories: this.#directories,
       probe: store.probe,
       isRejectingClients: () => deps.connections().isOutOfDescriptors,
-      topClient: () => deps.connections().usage().top.address,
     })
+    this.spaces = this.#shortages.spaces
     this.#lost = new LostRecords({
-      nodeId,
       clock,
       disk,
       directories: settings.logDirectories,
       losses: [partitions.incomplete, member.controller.elections.unclean],
     })
     this.tier = new TierHealth({
-      nodeId,
+      nodeId: settings.nodeId,
       clock,
       tier: deps.tier,
       appendedBytes: () => store.probe.appendedBytes,
       freeBytes: () => this.#shortages.freeBytes,
     })
-    this.#placement = new PlacementReview({
-      nodeId,
-      clock,
-      quorum: member.quorum,
-      context: () => ({
-        image: member.quorum.image,
-        settings: member.settings(),
-        internalReplicas: (topic) => internalReplicasOf(settings, topic),
-      }),
-    })
+    this.#placement = new PlacementReview(clock)
     this.openTransactions = new OpenTransactions({
       self: member.self,
       clock: member.mesh.time.asClock(),
       coordinator: coordinators.transactions,
-      maxTimeoutMs: settings.number('transaction.max.timeout.ms'),
       image: () => partitions.image,
       peer: (id) => member.mesh.peer(id),
     })
@@ -130,19 +125,48 @@ export class HealthMonitor {
       this.#symptoms.update(this.#observe(), clock.monotonicMs())
     }
     this.openTransactions.investigate()
-    this.#placement.warnings()
+    this.#review()
+  }
+
+  /** The findings of the present state: those of `report`, followed by the warnings. */
+  findings(): Guarded<Finding>[] {
+    const findings = this.report().findings.map(({ offsets: _, ...finding }) => finding)
+    return [...findings, ...this.#warnings()]
+  }
+
+  /** The findings about the cluster that are not in `report`, including those of the sampler. */
+  warnings(): Guarded<Finding>[] {
+    const sampled = (this.sampler?.findings() ?? []).filter(isClusterWarning)
+    // Commands print no titles, which are what names the node.
+    const titled = sampled.map((one) => ({ ...one, evidence: `${one.title}. ${one.evidence}` }))
+    return [...this.#warnings(), ...titled]
   }
 
   /** Only the active controller reports the warnings about placement. */
-  warnings(): readonly Warning[] {
-    const mirror = mirrorWarnings(this.#deps.settings.nodeId, this.#deps.mirror.copies)
-    return [...this.#lost.warnings(), ...this.#placement.warnings(), ...mirror]
+  #warnings(): Guarded<Finding>[] {
+    const { settings, mirror } = this.#deps
+    const placement = this.#review()
+    return [
+      ...lostRecordWarnings(settings.nodeId, this.#lost),
+      ...(placement === undefined ? [] : placementWarnings(placement)),
+      ...mirrorWarnings(settings.nodeId, mirror.copies),
+    ].map(findingOfWarning)
   }
 
-  /** The findings of `report`, followed by the warnings. */
-  findings(): Guarded<Finding>[] {
-    const findings = this.report().findings.map(({ offsets: _, ...finding }) => finding)
-    return [...findings, ...this.warnings().map(findingOfWarning)]
+  #review(): PlacementFacts | undefined {
+    const { settings, member } = this.#deps
+    const { image, leaderId, voters } = member.quorum
+    const internalReplicas = (topic: string) => internalReplicasOf(settings, topic)
+    const context = { image, settings: member.settings(), internalReplicas }
+    this.#placement.sample(context, leaderId === settings.nodeId)
+    if (leaderId !== settings.nodeId) return undefined
+    const { fragile } = partitionCountsOf(image, settings)
+    return {
+      context,
+      fragile,
+      plan: this.#placement.plan,
+      voterIds: voters.map((one) => one.nodeId),
+    }
   }
 
   /** Empty unless this node is the one that reports slow nodes. */
@@ -176,78 +200,24 @@ export class HealthMonitor {
   *#observe(): Generator<Symptom> {
     const { settings, store, partitions, coordinators, member } = this.#deps
     const { nodeId } = settings
-    yield* this.#shortages.symptoms()
+    yield* descriptorSymptoms(
+      nodeId,
+      this.#shortages,
+      () => this.#deps.connections().usage().top.address,
+    )
+    yield* diskSymptoms(this.#shortages, this.#directories)
     yield* metadataSymptoms(nodeId, member)
     yield* linkSymptoms(this.failedLinks(), member.quorum.image)
     yield* slowNodeSymptoms(this.demotions())
     const { isOutdated } = this
     yield* replicaSymptoms({ nodeId, store, partitions, coordinators, isOutdated })
+    yield* missingCoordinators(coordinators.topics)
     const all = [...partitions.all()]
     const open = all.filter((one) => one.isLeader && !isOutdated && !one.tier.rejectsClients)
-    yield* this.openTransactions.symptoms(open)
+    for (const blocked of this.openTransactions.sample(open)) {
+      yield stuckOffsetSymptom(blocked, settings.number('transaction.max.timeout.ms'))
+    }
     yield* this.tier.symptoms(all)
     yield* mirrorSymptoms(this.#deps.mirror.copies)
   }
-}
-
-function* metadataSymptoms(nodeId: number, { quorum, mesh }: ClusterMember): Generator<Symptom> {
-  const { leaderId, highWatermark, nextOffset } = quorum
-  const stalled = { kind: 'metadata-log-stalled', position: highWatermark } as const
-  const own = { ...stalled, resource: { node: nodeId }, graceMs: STALL_MS }
-  if (leaderId < 0) {
-    yield {
-      ...own,
-      explain: () => ({
-        evidence: [
-          'The node does not know of an active controller; ' +
-            `its metadata ends at offset ${highWatermark}.`,
-          ...mesh.peers.reports.ownFailures().map(describeFailure),
-        ].join(' '),
-        action: 'Check that this node can reach the voters, and start them if most are stopped.',
-      }),
-    }
-  } else if (nextOffset > highWatermark) {
-    yield {
-      ...own,
-      explain: () => ({
-        evidence:
-          `The metadata log ends at offset ${nextOffset}, but is committed and applied only up ` +
-          `to ${highWatermark}.`,
-        action:
-          'Run `odradek cluster quorum`, and check the disks and logs of the voters that lag.',
-      }),
-    }
-  }
-  if (leaderId !== nodeId) return
-  // The leader checks its followers, because a follower that receives heartbeats but no entries
-  // cannot tell that it is behind.
-  for (const [id, endOffset] of followerOffsets(quorum)) {
-    const isServing = quorum.image.brokers.get(id)?.isFenced === false
-    if (id === nodeId || !isServing || endOffset < 0 || endOffset >= highWatermark) continue
-    yield {
-      ...stalled,
-      resource: { node: id },
-      graceMs: FOLLOWER_STALL_MS,
-      position: endOffset,
-      explain: () => ({
-        evidence:
-          `Node ${id} serves clients, but its metadata log stays at offset ${endOffset} while ` +
-          `${highWatermark} is committed.`,
-        action: `Check the metadata disk and the log of node ${id}.`,
-      }),
-    }
-  }
-}
-
-/**
- * Returns each node's metadata log end offset. A node whose disk was replaced is listed once per
- * directory ID, and its highest offset is the current one.
- */
-function followerOffsets(quorum: RaftQuorum): Map<number, number> {
-  const { voters, observers } = quorum.describe()
-  const offsets = new Map<number, number>()
-  for (const { nodeId, logEndOffset } of [...voters, ...observers]) {
-    offsets.set(nodeId, Math.max(logEndOffset, offsets.get(nodeId) ?? -1))
-  }
-  return offsets
 }

@@ -1,10 +1,11 @@
 /**
- * Samples what this node is responsible for: the groups that it coordinates, the partitions that it
- * leads and its disks. The console and the metrics both show the findings that result.
+ * Every ten seconds, samples what this node is responsible for, which is the groups that it
+ * coordinates, the partitions that it leads and its disks, and applies the rules for histories.
  */
 
 import type { Clock, Timer } from '../../base/clock.ts'
 import { stackOf } from '../../base/errors.ts'
+import { groupBy } from '../../base/group-by.ts'
 import type { World } from '../../base/world.ts'
 import type { NodeView } from '../node-view.ts'
 import { EventLog } from '../timeline/event-log.ts'
@@ -12,23 +13,31 @@ import type { Finding } from './findings/finding.ts'
 import { FINDING_KINDS, WARNING_KINDS } from './findings/finding.ts'
 import { OpenFindings } from './findings/open-findings.ts'
 import type { Guarded } from './findings/visibility.ts'
+import type { AvailabilityFacts } from './rules/availability.ts'
 import { availabilityFindings } from './rules/availability.ts'
 import { clientStateNearLimit } from './rules/client-state.ts'
 import { diskFilling } from './rules/disk-filling.ts'
-import { IsrDepartures } from './rules/isr-flapping.ts'
+import { groupFindings } from './rules/groups.ts'
+import { hotPartitions } from './rules/hot-partition.ts'
 import {
   backupOverdue,
   certificateExpiry,
   clockOff,
   connectionsNearLimit,
   failingHandshakes,
+  isrFlapping,
   leaderLacksRecords,
+  leaderWithoutClients,
+  nodeCrashing,
   shareStateWritesFailing,
 } from './rules/node-state.ts'
-import { rejectedRequests } from './rules/rejected-requests.ts'
-import { Crashes } from './samples/crashes.ts'
+import { queueFindings } from './rules/queues.ts'
+import { rejectedRequests, unmatchableRejection } from './rules/rejected-requests.ts'
+import { loadCrashes } from './samples/crashes.ts'
 import { DiskSamples } from './samples/disks.ts'
 import { GroupSamples } from './samples/groups.ts'
+import { IsrDepartures } from './samples/isr-departures.ts'
+import { isRunning, partitionCountsOf } from './samples/metadata.ts'
 import { QueueSamples } from './samples/queues.ts'
 import { MINUTE_MS, SAMPLE_MS, Series } from './samples/series.ts'
 import { TrafficComparison } from './samples/traffic.ts'
@@ -37,13 +46,17 @@ export const HEALTH_KINDS: readonly string[] = [...FINDING_KINDS, ...WARNING_KIN
 
 type SampledWorld = Pick<World, 'disk' | 'logger' | 'certificateEndsMs' | 'tlsFailures'>
 
+const decided = <T>(found: T[] | 'unknown'): T[] => (found === 'unknown' ? [] : found)
+
 export class Sampler {
   readonly groups: GroupSamples
-  readonly traffic: TrafficComparison
   readonly queues: QueueSamples
   readonly events: EventLog
+  /** The busy topics for which the rate of some partition is not known. */
+  undecidedTopics: readonly string[] = []
+  readonly #traffic: TrafficComparison
   readonly #disks: DiskSamples
-  readonly #crashes: Crashes
+  readonly #crashesMs: Promise<number[]>
   readonly #findings = new OpenFindings()
   readonly #node: NodeView
   readonly #clock: Clock
@@ -55,6 +68,8 @@ export class Sampler {
   readonly #backupAges = new Series(MINUTE_MS)
   readonly #unsubscribe: () => void
   readonly #startedMs: number
+  /** The value of `expected.rejections` that has been checked. */
+  #expected = ''
   #timer: Timer | undefined
   #isClosed = false
 
@@ -66,16 +81,15 @@ export class Sampler {
     this.#world = world
     this.#startedMs = clock.monotonicMs()
     this.events = new EventLog(node, clock)
-    this.groups = new GroupSamples(node, clock, this.events)
-    this.traffic = new TrafficComparison(node, () => this.groups.consumedTopics())
+    this.groups = new GroupSamples(node, clock, this.events, groupFindings)
+    this.#traffic = new TrafficComparison(node, () => this.groups.consumedTopics())
     this.queues = new QueueSamples(node)
     this.#departures = new IsrDepartures(node.quorum.image)
     this.#unsubscribe = node.quorum.onApplied((image, delta) =>
       this.#departures.apply(image, delta, clock.monotonicMs()),
     )
-    this.#disks = new DiskSamples(node, world.disk)
-    this.#crashes = new Crashes(node)
-    void this.#crashes.load(world.disk, clock.nowMs())
+    this.#disks = new DiskSamples(node)
+    this.#crashesMs = loadCrashes(node, world.disk, clock.nowMs())
     this.#timer = clock.after(0, () => void this.#tick(Math.floor(this.#startedMs)))
   }
 
@@ -92,14 +106,20 @@ export class Sampler {
   /** The findings for this node's metrics. The controller adds those that the metadata shows. */
   exported(): Finding[] {
     const sampled = this.#findings.current()
-    if (!this.#isController) return sampled
-    const availability = availabilityFindings({
-      image: this.#node.quorum.image,
-      unreachableNodes: [],
-      isVisible: () => true,
-      fencedForMs: (node) => this.events.fencedForMs(node),
-    })
-    return [...availability, ...sampled]
+    return this.#isController
+      ? [...availabilityFindings(this.availability([])), ...sampled]
+      : sampled
+  }
+
+  availability(unreachableNodes: readonly number[]): AvailabilityFacts {
+    const { quorum, settings } = this.#node
+    return {
+      image: quorum.image,
+      counts: partitionCountsOf(quorum.image, settings),
+      unreachableNodes,
+      isRunning: (id) => isRunning(this.#node, id),
+      fencedForMs: (id) => this.events.fencedForMs(id),
+    }
   }
 
   get #isController(): boolean {
@@ -137,15 +157,38 @@ export class Sampler {
   }
 
   async #sample(atMs: number): Promise<void> {
-    this.#disks.sample(atMs)
+    const { settings, health, quorum } = this.#node
+    const { nodeId } = settings
     const local = [...this.#localFindings(atMs)]
-    const [traffic] = await Promise.all([this.traffic.sample(atMs), this.groups.sample(atMs)])
-    const disks = this.#disks.disks().flatMap((disk) => {
-      const found = diskFilling(disk)
-      return found === 'unknown' ? [] : found
+    const [traffic] = await Promise.all([this.#traffic.sample(atMs), this.groups.sample(atMs)])
+    const inflows = traffic.nodes.flatMap((one) => one.inflows)
+    const hot = [...groupBy(inflows, ({ topic }) => topic)].map(([topic, some]) => {
+      const count = quorum.image.topics.get(topic)?.partitions.length ?? 0
+      return { topic, found: hotPartitions(some, count) }
     })
-    const all = [...local, ...traffic, ...disks, ...this.groups.findings()]
+    this.undecidedTopics = hot.flatMap(({ topic, found }) => (found === 'unknown' ? topic : []))
+    const all = [
+      ...local,
+      ...nodeCrashing(nodeId, await this.#crashesMs, this.#clock.nowMs()),
+      ...(health.isOutdated ? [] : leaderWithoutClients(nodeId, traffic)),
+      ...hot
+        .flatMap(({ found }) => decided(found))
+        .filter(({ subject }) => subject.node === nodeId),
+      ...this.#disks.sample(atMs).map(diskFilling).flatMap(decided),
+      ...this.groups.findings(),
+    ]
     this.events.addFindings(this.#findings.update(all, atMs))
+  }
+
+  #expectRejections(list: string): void {
+    this.#node.server.probe.rejections.expect(list)
+    const problem = list === this.#expected ? undefined : unmatchableRejection(list)
+    this.#expected = list
+    if (problem === undefined) return
+    this.#world.logger.warn('An entry of expected.rejections has no effect', {
+      event: 'config.rejection_unmatchable',
+      problem,
+    })
   }
 
   *#localFindings(atMs: number): Generator<Guarded<Finding>> {
@@ -153,9 +196,8 @@ export class Sampler {
     const { nodeId } = settings
     const nowMs = this.#clock.nowMs()
     yield* health.findings()
-    yield* this.queues.sample(atMs)
-    yield* this.#crashes.findings(nowMs)
-    server.probe.rejections.expect(member.settings().text('expected.rejections'))
+    yield* queueFindings(nodeId, this.queues.sample(atMs))
+    this.#expectRejections(member.settings().text('expected.rejections'))
     yield* rejectedRequests(nodeId, server.probe.rejections, this.#clock.monotonicMs())
     yield* connectionsNearLimit(nodeId, server.counts.usage())
     const { clientState } = this.#node
@@ -170,8 +212,8 @@ export class Sampler {
     this.#backupAges.add(atMs, (backups?.ageMs ?? Infinity) / (backups?.intervalMs ?? Number.NaN))
     yield* backupOverdue(nodeId, this.#backupAges)
     // Every node keeps this history, so that it survives a change of the controller.
-    const flapping = this.#departures.findings(atMs)
-    if (this.#isController) yield* flapping
+    const flapping = this.#departures.frequent(atMs)
+    if (this.#isController) yield* flapping.map(isrFlapping)
     const { tlsFailures } = this.#world
     if (tlsFailures === undefined) return
     this.#tlsFailures.add(atMs, tlsFailures.count)

@@ -3,7 +3,6 @@
  * users' dashboards, recording rules and alerts rely on them.
  */
 import type { Metrics } from '../../base/metrics.ts'
-import { GroupLags } from '../health/samples/group-lags.ts'
 import { GROUP_FAMILIES } from './groups.ts'
 import { HEALTH_FAMILIES } from './health.ts'
 import { LOG_FAMILIES } from './log.ts'
@@ -15,7 +14,7 @@ import { REGISTRY_FAMILIES } from './registry.ts'
 import { REPLICATION_FAMILIES } from './replication.ts'
 import { SERVER_FAMILIES } from './server.ts'
 import { SHARE_GROUP_FAMILIES } from './share-groups.ts'
-import { type Family, type ScrapedNode, Source, type SourceDeps } from './source.ts'
+import type { Family, Source } from './source.ts'
 import { TIER_FAMILIES } from './tier.ts'
 import { TRANSACTION_FAMILIES } from './transactions.ts'
 
@@ -35,11 +34,6 @@ export const FAMILIES: readonly Family[] = [
   ...TRANSACTION_FAMILIES,
   ...REGISTRY_FAMILIES,
 ]
-
-/** Creates the source from which the families read this node's state. */
-export function sourceOf(node: ScrapedNode, deps: SourceDeps): Source {
-  return new Source(node, { ...deps, lags: new GroupLags(node, deps.clock) })
-}
 
 /** Registers the families with a metrics registry. */
 export function registerFamilies(

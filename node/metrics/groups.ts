@@ -180,9 +180,9 @@ const LAG: readonly Family[] = [
     help:
       'Upper bound of the lag in assigned partitions without a committed offset. The group may ' +
       'have read or skipped any number of these records.',
-    collect({ level, diagnosis }, emit) {
+    collect({ level, node }, emit) {
       if (level === 'none') return
-      for (const { records, ...labels } of diagnosis?.groups.uncommitted() ?? [])
+      for (const { records, ...labels } of node.health.sampler?.groups.uncommitted() ?? [])
         emit(labels, records)
     },
   },

@@ -7,9 +7,9 @@ export const HEALTH_FAMILIES: readonly Family[] = [
     name: 'odradek_findings',
     type: 'gauge',
     help: 'Number of findings of all kinds that this node reports, by severity.',
-    collect({ diagnosis }, emit) {
+    collect({ node: { health } }, emit) {
       const counts = { critical: 0, warning: 0, info: 0 }
-      for (const { severity } of diagnosis?.exported() ?? []) counts[severity]++
+      for (const { severity } of health.sampler?.exported() ?? []) counts[severity]++
       for (const [severity, count] of Object.entries(counts)) emit({ severity }, count)
     },
   },
@@ -19,10 +19,10 @@ export const HEALTH_FAMILIES: readonly Family[] = [
     help:
       'Duration of each finding, or 0 if it is unknown, by kind, severity and resource, and by ' +
       'broker, topic, group, client and condition where they apply.',
-    *collect({ diagnosis }, emit) {
+    *collect({ node: { health } }, emit) {
       const seen = new Set<string>()
-      for (const finding of diagnosis?.exported() ?? []) {
-        const { kind, severity, resource, subject, conditions, durationMs } = finding
+      for (const finding of health.sampler?.exported() ?? []) {
+        const { kind, severity, resource, subject, conditions, topics = [], durationMs } = finding
         const { node, topic, group, clientHost } = subject
         const labels = {
           kind,
@@ -33,11 +33,16 @@ export const HEALTH_FAMILIES: readonly Family[] = [
           ...(group !== undefined && { group }),
           ...(clientHost !== undefined && { client: clientHost }),
         }
-        const key = JSON.stringify([labels, conditions])
-        if (seen.has(key)) continue
-        seen.add(key)
-        if (conditions === undefined) emit(labels, durationMs / 1000)
-        else for (const condition of conditions) emit({ ...labels, condition }, durationMs / 1000)
+        // The series without a topic remains for a scraper who may not describe the topics.
+        const series = [
+          ...(conditions?.map((condition) => ({ ...labels, condition })) ?? [labels]),
+          ...topics.map((name) => ({ ...labels, topic: name })),
+        ]
+        for (const one of series) {
+          const key = JSON.stringify(one)
+          if (!seen.has(key)) emit(one, durationMs / 1000)
+          seen.add(key)
+        }
         yield
       }
     },

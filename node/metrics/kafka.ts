@@ -8,27 +8,32 @@
 
 import type { MetricType } from '../../base/metrics.ts'
 import { isUnderReplicated } from '../../base/wire/replication-factor.ts'
-import type { PartitionImage } from '../../kafka/metadata/image/image.ts'
-import { type Family, type ScrapedPartition, type Source, single } from './source.ts'
-
-type Row = readonly [partition: ScrapedPartition, image: PartitionImage]
+import type { BrokerImage, PartitionImage } from '../../kafka/metadata/image/image.ts'
+import type { Partition } from '../../replication/partition.ts'
+import type { NodeCounts } from '../health/samples/metadata.ts'
+import { ownCount } from './partitions.ts'
+import {
+  type Family,
+  ofController,
+  perPartition,
+  type Source,
+  single,
+  sumsByTopic,
+} from './source.ts'
 
 const EXPORTER_CLUSTER: readonly Family[] = [
-  {
-    name: 'kafka_brokers',
-    type: 'gauge',
-    help: 'Number of registered brokers in the cluster.',
-    collect(source, emit) {
-      if (source.isController) emit({}, source.node.partitions.image.brokers.size)
-    },
-  },
+  ofController(
+    'kafka_brokers',
+    'Number of brokers in the cluster that are not fenced.',
+    (source) => liveBrokers(source).length,
+  ),
   {
     name: 'kafka_broker_info',
     type: 'gauge',
     help: 'ID and address of each broker, as labels. The value is always 1.',
     collect(source, emit) {
       if (!source.isController) return
-      for (const { id, endpoints } of source.node.partitions.image.brokers.values()) {
+      for (const { id, endpoints } of liveBrokers(source)) {
         const [first] = endpoints
         if (first !== undefined) emit({ id: String(id), address: `${first.host}:${first.port}` }, 1)
       }
@@ -48,28 +53,28 @@ const EXPORTER_CLUSTER: readonly Family[] = [
 ]
 
 const EXPORTER_PARTITIONS: readonly Family[] = [
-  atLeader('current_offset', 'High watermark of the partition.', ([one]) => one.highWatermark),
-  atLeader('oldest_offset', 'Log start offset of the partition.', ([one]) => one.earliestOffset),
+  atLeader('current_offset', 'High watermark of the partition.', (one) => one.highWatermark),
+  atLeader('oldest_offset', 'Log start offset of the partition.', (one) => one.earliestOffset),
   atLeader(
     'in_sync_replica',
     'Number of in-sync replicas of the partition.',
-    ([, { isr }]) => isr.length,
+    (_, { isr }) => isr.length,
   ),
-  atLeader('leader', 'Broker ID of the partition leader.', ([, { leader }]) => leader),
+  atLeader('leader', 'Broker ID of the partition leader.', (_, { leader }) => leader),
   atLeader(
     'leader_is_preferred',
     '1 if the preferred replica is the leader, otherwise 0.',
-    ([, image]) => (image.leader === image.replicas[0] ? 1 : 0),
+    (_, image) => (image.leader === image.replicas[0] ? 1 : 0),
   ),
   atLeader(
     'replicas',
     'Number of replicas assigned to the partition.',
-    ([, { replicas }]) => replicas.length,
+    (_, { replicas }) => replicas.length,
   ),
   atLeader(
     'under_replicated_partition',
     '1 if the partition is under-replicated, otherwise 0.',
-    ([, partition]) => (isUnderReplicated(partition) ? 1 : 0),
+    (_, partition) => (isUnderReplicated(partition) ? 1 : 0),
   ),
 ]
 
@@ -115,35 +120,27 @@ const EXPORTER_GROUPS: readonly Family[] = [
 ]
 
 const REPLICA_MANAGER: readonly Family[] = [
-  gauge(
-    'kafka_server_replicamanager_partitioncount',
-    'Number of partition replicas on this broker.',
-    ({ node }) => count(node.partitions.all(), () => true),
-  ),
-  gauge(
-    'kafka_server_replicamanager_leadercount',
-    'Number of partitions led by this broker.',
-    ({ node }) => count(node.partitions.all(), ({ isLeader }) => isLeader),
-  ),
-  gauge(
-    'kafka_server_replicamanager_underreplicatedpartitions',
+  atBroker('partitioncount', 'replicas', 'Number of partition replicas on this broker.'),
+  atBroker('leadercount', 'leaders', 'Number of partitions led by this broker.'),
+  atBroker(
+    'underreplicatedpartitions',
+    'underReplicated',
     'Number of under-replicated partitions led by this broker.',
-    (source) => count(source.ledImages(), isUnderReplicated),
   ),
-  gauge(
-    'kafka_server_replicamanager_underminisrpartitioncount',
+  atBroker(
+    'underminisrpartitioncount',
+    'underMinIsr',
     'Number of partitions led by this broker whose ISR is below min.insync.replicas.',
-    ({ node }) => count(node.partitions.all(), (one) => isrMargin(one) < 0),
   ),
-  gauge(
-    'kafka_server_replicamanager_atminisrpartitioncount',
+  atBroker(
+    'atminisrpartitioncount',
+    'atMinIsr',
     'Number of partitions led by this broker whose ISR is at min.insync.replicas.',
-    ({ node }) => count(node.partitions.all(), (one) => isrMargin(one) === 0),
   ),
   gauge(
     'kafka_server_replicamanager_offlinereplicacount',
     'Number of offline replicas on this broker.',
-    ({ node }) => count(node.partitions.all(), ({ state }) => state === 'failed'),
+    ({ node }) => [...node.partitions.all()].filter(({ state }) => state === 'failed').length,
   ),
 ]
 
@@ -153,13 +150,15 @@ const CONTROLLER: readonly Family[] = [
     '1 if this node is the active controller, otherwise 0.',
     ({ isController }) => (isController ? 1 : 0),
   ),
-  atController('offlinepartitionscount', 'Number of partitions without a leader.', (source) =>
-    count(partitionsOf(source), ({ leader }) => leader < 0),
+  atController(
+    'offlinepartitionscount',
+    'Number of partitions without a leader.',
+    ({ counts }) => counts.offline.length,
   ),
   atController(
     'preferredreplicaimbalancecount',
     'Number of partitions whose leader is not the preferred replica.',
-    (source) => count(partitionsOf(source), ({ leader, replicas }) => leader !== replicas[0]),
+    ({ counts }) => counts.notPreferred,
   ),
   atController(
     'globaltopiccount',
@@ -171,11 +170,15 @@ const CONTROLLER: readonly Family[] = [
     'Number of partitions in the cluster.',
     ({ node }) => node.partitions.image.partitionCount,
   ),
-  atController('activebrokercount', 'Number of active (unfenced) brokers.', ({ node }) =>
-    count(node.partitions.image.brokers.values(), ({ isFenced }) => !isFenced),
+  atController(
+    'activebrokercount',
+    'Number of active (unfenced) brokers.',
+    (source) => liveBrokers(source).length,
   ),
-  atController('fencedbrokercount', 'Number of fenced brokers.', ({ node }) =>
-    count(node.partitions.image.brokers.values(), ({ isFenced }) => isFenced),
+  atController(
+    'fencedbrokercount',
+    'Number of fenced brokers.',
+    (source) => source.node.partitions.image.brokers.size - liveBrokers(source).length,
   ),
 ]
 
@@ -221,20 +224,27 @@ const TRAFFIC: readonly Family[] = [
 ]
 
 const STORAGE: readonly Family[] = [
-  perPartition('kafka_log_log_size', 'Size of the log of the replica in bytes.', false, ({ log }) =>
-    log.sizeBytes(),
-  ),
+  {
+    name: 'kafka_log_log_size',
+    type: 'gauge',
+    help: 'Size of the log of the replica in bytes.',
+    collect(source, emit) {
+      if (source.level !== 'partition') return
+      for (const one of source.node.partitions.all())
+        emit(source.labelsOf(one), one.log.sizeBytes())
+    },
+  },
   perPartition(
     'kafka_cluster_partition_underminisr',
+    'gauge',
     '1 if the ISR is smaller than min.insync.replicas, otherwise 0.',
-    true,
-    (one) => (isrMargin(one) < 0 ? 1 : 0),
+    ({ minIsr }, { isr }) => Number(isr.length < minIsr),
   ),
   perPartition(
     'kafka_cluster_partition_atminisr',
+    'gauge',
     '1 if the ISR size equals min.insync.replicas, otherwise 0.',
-    true,
-    (one) => (isrMargin(one) === 0 ? 1 : 0),
+    ({ minIsr }, { isr }) => Number(isr.length === minIsr),
   ),
 ]
 
@@ -283,67 +293,33 @@ function gauge(name: string, help: string, read: (source: Source) => number): Fa
 }
 
 function atController(name: string, help: string, read: (source: Source) => number): Family {
-  return {
-    name: `kafka_controller_kafkacontroller_${name}`,
-    type: 'gauge',
-    help,
-    collect(source, emit) {
-      if (source.isController) emit({}, read(source))
-    },
-  }
+  return ofController(`kafka_controller_kafkacontroller_${name}`, help, read)
 }
 
-function atLeader(name: string, help: string, read: (row: Row) => number): Family {
-  return {
-    name: `kafka_topic_partition_${name}`,
-    type: 'gauge',
-    help,
-    collect(source, emit) {
-      if (source.level !== 'partition') return
-      const { image } = source.node.partitions
-      for (const partition of source.node.partitions.all()) {
-        const row = image.topics.get(partition.topic)?.partitions[partition.index]
-        if (!partition.isLeader || row === undefined) continue
-        emit(source.labelsOf(partition), read([partition, row]))
-      }
-    },
-  }
+function atBroker(name: string, field: keyof NodeCounts, help: string): Family {
+  return ownCount(`kafka_server_replicamanager_${name}`, field, help)
 }
 
-function perPartition(
+function atLeader(
   name: string,
   help: string,
-  isForLeaders: boolean,
-  read: (partition: ScrapedPartition) => number,
+  read: (partition: Partition, state: PartitionImage) => number,
 ): Family {
-  return {
-    name,
-    type: 'gauge',
-    help,
-    collect(source, emit) {
-      if (source.level !== 'partition') return
-      for (const partition of source.node.partitions.all()) {
-        if (partition.isLeader || !isForLeaders) emit(source.labelsOf(partition), read(partition))
-      }
-    },
-  }
+  return perPartition(`kafka_topic_partition_${name}`, 'gauge', help, read)
 }
 
 /** As in Kafka, emits one series for the broker and one for each topic. */
-function flow(name: string, help: string, read: (partition: ScrapedPartition) => number): Family {
+function flow(name: string, help: string, read: (partition: Partition) => number): Family {
   return {
     name: `kafka_server_brokertopicmetrics_${name}_total`,
     type: 'counter',
     help,
     collect(source, emit) {
-      const sums = new Map<string, number>()
-      let total = 0
-      for (const partition of source.node.partitions.all()) {
-        if (!partition.isLeader) continue
-        total += read(partition)
-        sums.set(partition.topic, (sums.get(partition.topic) ?? 0) + read(partition))
-      }
-      emit({}, total)
+      const sums = sumsByTopic(source, read)
+      emit(
+        {},
+        [...sums.values()].reduce((total, sum) => total + sum, 0),
+      )
       if (source.level === 'none') return
       for (const [topic, sum] of sums) emit({ topic }, sum)
     },
@@ -382,17 +358,7 @@ function* eachCommitted(
   }
 }
 
-function* partitionsOf(source: Source): Generator<PartitionImage> {
-  for (const topic of source.node.partitions.image.topics.values()) yield* topic.partitions
-}
-
-/** How many replicas can leave the ISR before acks=all is rejected; NaN on a follower. */
-function isrMargin(partition: ScrapedPartition): number {
-  return partition.isLeader ? partition.isr.length - partition.minIsr : Number.NaN
-}
-
-function count<T>(all: Iterable<T>, matches: (one: T) => boolean): number {
-  let found = 0
-  for (const one of all) if (matches(one)) found++
-  return found
+/** These are the brokers that a Metadata response lists. */
+function liveBrokers({ node }: Source): BrokerImage[] {
+  return [...node.partitions.image.brokers.values()].filter(({ isFenced }) => !isFenced)
 }

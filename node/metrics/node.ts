@@ -1,7 +1,8 @@
 /** Node-level metrics: identity, runtime, and the node's role in the cluster. */
+
 import { getHeapStatistics } from 'node:v8'
 import { REVISION, VERSION } from '../version.ts'
-import { type Family, type Source, single } from './source.ts'
+import { type Family, ofController, single } from './source.ts'
 
 /** No node is ever `recovering`. The series remains for the queries that name it. */
 const STATES = ['starting', 'recovering', 'fenced', 'running', 'draining']
@@ -168,39 +169,21 @@ const CONTROLLER: readonly Family[] = [
   ofController(
     'odradek_controller_offline_partitions',
     'Number of partitions without a leader. Only the active controller reports this.',
-    (source) => {
-      let count = 0
-      for (const topic of source.node.partitions.image.topics.values()) {
-        for (const partition of topic.partitions) if (partition.leader < 0) count++
-      }
-      return count
-    },
+    ({ counts }) => counts.offline.length,
   ),
 ]
 
 const DISKS: readonly Family[] = [
-  {
-    name: 'odradek_disk_size_bytes',
-    type: 'gauge',
-    help: 'Size of the file system that holds a log directory.',
-    collect(source, emit) {
-      for (const dir of source.node.settings.logDirectories) {
-        const space = source.spaceOf(dir)
-        if (space !== undefined) emit({ dir }, space.sizeBytes)
-      }
-    },
-  },
-  {
-    name: 'odradek_disk_free_bytes',
-    type: 'gauge',
-    help: 'Free space on the file system that holds a log directory.',
-    collect(source, emit) {
-      for (const dir of source.node.settings.logDirectories) {
-        const space = source.spaceOf(dir)
-        if (space !== undefined) emit({ dir }, space.freeBytes)
-      }
-    },
-  },
+  ofDisk(
+    'odradek_disk_size_bytes',
+    'Size of the file system that holds a log directory.',
+    'sizeBytes',
+  ),
+  ofDisk(
+    'odradek_disk_free_bytes',
+    'Free space on the file system that holds a log directory.',
+    'freeBytes',
+  ),
   {
     name: 'odradek_disk_readonly',
     type: 'gauge',
@@ -227,15 +210,14 @@ export const NODE_FAMILIES: readonly Family[] = [
   ...DISKS,
 ]
 
-function ofController(name: string, help: string, read: (source: Source) => number): Family {
-  return {
-    name,
-    type: 'gauge',
-    help,
-    collect(source, emit) {
-      if (source.isController) emit({}, read(source))
-    },
+function ofDisk(name: string, help: string, field: 'sizeBytes' | 'freeBytes'): Family {
+  const collect: Family['collect'] = ({ node }, emit) => {
+    for (const dir of node.settings.logDirectories) {
+      const space = node.health.spaces.get(dir)
+      if (space !== undefined) emit({ dir }, space[field])
+    }
   }
+  return { name, type: 'gauge', help, collect }
 }
 
 function isWithin(path: string, directory: string): boolean {

@@ -14,14 +14,15 @@ import {
   NOT_LEADER_OR_FOLLOWER,
   RECORD_LIST_TOO_LARGE,
 } from '../../base/wire/errors.ts'
-import { isUnderReplicated } from '../../base/wire/replication-factor.ts'
-import { type Family, type ScrapedPartition, type Source, single } from './source.ts'
+import type { Partition } from '../../replication/partition.ts'
+import type { NodeCounts } from '../health/samples/metadata.ts'
+import { type Family, perPartition, single, sumsByTopic } from './source.ts'
 
 type Reading = readonly [
   name: string,
   type: MetricType,
   help: string,
-  read: (partition: ScrapedPartition) => number,
+  read: (partition: Partition) => number,
 ]
 
 const FLOWS: readonly Reading[] = [
@@ -77,9 +78,7 @@ const PER_TOPIC: readonly Family[] = [
       help,
       collect(source, emit) {
         if (source.level === 'none') return
-        const sums = new Map<string, number>()
-        for (const one of led(source)) sums.set(one.topic, (sums.get(one.topic) ?? 0) + read(one))
-        for (const [topic, sum] of sums) emit({ topic }, sum)
+        for (const [topic, sum] of sumsByTopic(source, read)) emit({ topic }, sum)
       },
     }),
   ),
@@ -89,18 +88,9 @@ const PER_TOPIC: readonly Family[] = [
     help: 'Batches appended by the leader, by compression codec.',
     collect(source, emit) {
       if (source.level === 'none') return
-      const sums = new Map<string, number[]>()
-      for (const { topic, traffic } of led(source)) {
-        const sum = sums.get(topic) ?? CODECS.map(() => 0)
-        CODECS.forEach((_codec, at) => {
-          sum[at]! += traffic.batchesIn[at]!
-        })
-        sums.set(topic, sum)
-      }
-      for (const [topic, sum] of sums) {
-        CODECS.forEach((codec, at) => {
-          if (sum[at]! > 0) emit({ topic, codec }, sum[at]!)
-        })
+      for (const [at, codec] of CODECS.entries()) {
+        const sums = sumsByTopic(source, ({ traffic }) => traffic.batchesIn[at] || undefined)
+        for (const [topic, sum] of sums) emit({ topic, codec }, sum)
       }
     },
   },
@@ -111,7 +101,7 @@ const PER_TOPIC: readonly Family[] = [
     collect(source, emit) {
       if (source.level === 'none') return
       const sums = new Map<string, Map<string, number>>()
-      for (const { topic, traffic } of led(source)) {
+      for (const { topic, traffic } of source.led()) {
         const { rejections } = traffic
         if (rejections === undefined) continue
         const sum = sums.get(topic) ?? new Map<string, number>()
@@ -129,73 +119,46 @@ const PER_TOPIC: readonly Family[] = [
 ]
 
 const PER_PARTITION: readonly Family[] = [
-  ...[...FLOWS, ...STATES].map(
-    ([name, type, help, read]): Family => ({
-      name: `odradek_partition_${name}`,
-      type,
-      help,
-      collect(source, emit) {
-        if (source.level !== 'partition') return
-        for (const partition of led(source)) emit(source.labelsOf(partition), read(partition))
-      },
-    }),
+  ...[...FLOWS, ...STATES].map(([name, ...rest]) =>
+    perPartition(`odradek_partition_${name}`, ...rest),
   ),
-  {
-    name: 'odradek_partition_replicas',
-    type: 'gauge',
-    help: 'Number of replicas assigned to the partition, as reported by its leader.',
-    collect(source, emit) {
-      if (source.level !== 'partition') return
-      const { image } = source.node.partitions
-      for (const partition of led(source)) {
-        const row = image.topics.get(partition.topic)?.partitions[partition.index]
-        if (row !== undefined) emit(source.labelsOf(partition), row.replicas.length)
-      }
-    },
-  },
+  perPartition(
+    'odradek_partition_replicas',
+    'gauge',
+    'Number of replicas assigned to the partition, as reported by its leader.',
+    (_, { replicas }) => replicas.length,
+  ),
 ]
+
+export function ownCount(name: string, field: keyof NodeCounts, help: string): Family {
+  return single(name, 'gauge', help, ({ counts }) => counts.own[field])
+}
 
 /** Counts of the partitions that this node leads or hosts. */
 const COUNTS: readonly Family[] = [
-  single('odradek_replicas', 'gauge', 'Number of partition replicas on this node.', ({ node }) =>
-    count(node.partitions.all(), () => true),
-  ),
-  single('odradek_leaders', 'gauge', 'Number of partitions led by this node.', ({ node }) =>
-    count(node.partitions.all(), ({ isLeader }) => isLeader),
-  ),
-  single(
+  ownCount('odradek_replicas', 'replicas', 'Number of partition replicas on this node.'),
+  ownCount('odradek_leaders', 'leaders', 'Number of partitions led by this node.'),
+  ownCount(
     'odradek_partitions_under_replicated',
-    'gauge',
-    'Number of partitions led by this node with fewer in-sync replicas than assigned ' +
-      'replicas.',
-    (source) => count(source.ledImages(), isUnderReplicated),
+    'underReplicated',
+    'Number of partitions led by this node with fewer in-sync replicas than assigned replicas.',
   ),
-  single(
+  ownCount(
     'odradek_partitions_under_min_isr',
-    'gauge',
+    'underMinIsr',
     'Number of partitions led by this node whose ISR is below min.insync.replicas. They ' +
       'reject writes with acks=all.',
-    ({ node }) =>
-      count(node.partitions.all(), (one) => one.isLeader && one.isr.length < one.minIsr),
   ),
-  single(
+  ownCount(
     'odradek_partitions_at_min_isr',
-    'gauge',
+    'atMinIsr',
     'Number of partitions led by this node whose ISR is at min.insync.replicas. They ' +
       'will reject writes with acks=all if the ISR shrinks.',
-    ({ node }) =>
-      count(node.partitions.all(), (one) => one.isLeader && one.isr.length === one.minIsr),
   ),
-  single(
+  ownCount(
     'odradek_partitions_reassigning',
-    'gauge',
+    'reassigning',
     'Number of partitions led by this node with a reassignment in progress.',
-    (source) =>
-      count(
-        source.ledImages(),
-        ({ addingReplicas, removingReplicas }) =>
-          addingReplicas.length + removingReplicas.length > 0,
-      ),
   ),
   single(
     'odradek_replicas_failed_total',
@@ -234,13 +197,3 @@ const COUNTS: readonly Family[] = [
 ]
 
 export const PARTITION_FAMILIES: readonly Family[] = [...COUNTS, ...PER_TOPIC, ...PER_PARTITION]
-
-function* led({ node }: Source): Generator<ScrapedPartition> {
-  for (const partition of node.partitions.all()) if (partition.isLeader) yield partition
-}
-
-function count<T>(all: Iterable<T>, matches: (one: T) => boolean): number {
-  let found = 0
-  for (const one of all) if (matches(one)) found++
-  return found
-}

@@ -1,14 +1,16 @@
 /** Metrics for the schema registry. A node that keeps no copy of it has no series. */
-import type { MetricType } from '../../base/metrics.ts'
-import type { Family, ScrapedNode } from './source.ts'
 
-type ScrapedRegistry = NonNullable<ScrapedNode['schemas']>
+import type { MetricType } from '../../base/metrics.ts'
+import type { Node } from '../node.ts'
+import type { Family } from './source.ts'
+
+type ScrapedRegistry = NonNullable<Node['schemas']>
 
 function ofRegistry(
   name: string,
   type: MetricType,
   help: string,
-  read: (registry: ScrapedRegistry, node: ScrapedNode) => number,
+  read: (registry: ScrapedRegistry, node: Node) => number,
 ): Family {
   const collect: Family['collect'] = ({ node }, emit) => {
     if (node.schemas?.isFollowing) emit({}, read(node.schemas, node))

@@ -1,10 +1,11 @@
 /** Metrics for partition replication and for the metadata quorum. */
 
+import type { Partition } from '../../replication/partition.ts'
 import { RULES } from '../../storage/log/integrity/doubts.ts'
-import { type Family, type ScrapedPartition, type Source, single } from './source.ts'
+import { type Family, type Source, single } from './source.ts'
 
 interface Follower {
-  readonly partition: ScrapedPartition
+  readonly partition: Partition
   readonly nodeId: number
   /** Lag in records; undefined until the follower has reported its position. */
   readonly lag: number | undefined
@@ -149,9 +150,8 @@ const QUORUM: readonly Family[] = [
 export const REPLICATION_FAMILIES: readonly Family[] = [...REPLICAS, ...QUORUM]
 
 /** Yields the followers of the partitions that this node leads. */
-function* followers({ node }: Source): Generator<Follower> {
-  for (const partition of node.partitions.all()) {
-    if (!partition.isLeader) continue
+function* followers(source: Source): Generator<Follower> {
+  for (const partition of source.led()) {
     for (const remote of partition.leader?.remotes ?? []) {
       yield {
         partition,

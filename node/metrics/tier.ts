@@ -1,16 +1,19 @@
 /** Metrics for the object store, tiers and backups. */
+
 import type { MetricType } from '../../base/metrics.ts'
 import type { TierPointer } from '../../storage/tier/format.ts'
-import type { Family, ScrapedNode } from './source.ts'
+import type { Node } from '../node.ts'
+import type { Family } from './source.ts'
+import { sumsByTopic } from './source.ts'
 
-type ScrapedTier = NonNullable<ScrapedNode['tier']>
+type ScrapedTier = NonNullable<Node['tier']>
 
 /** Defines a family with one series, or none if `read` returns undefined. */
 function ofStore(
   name: string,
   type: MetricType,
   help: string,
-  read: (tier: ScrapedTier, node: ScrapedNode) => number | undefined,
+  read: (tier: ScrapedTier, node: Node) => number | undefined,
 ): Family {
   const collect: Family['collect'] = ({ node }, emit) => {
     const value = node.tier && read(node.tier, node)
@@ -33,14 +36,12 @@ function byTopic(
   help: string,
   read: (pointer: TierPointer, highWatermark: number) => number,
 ): Family {
-  const collect: Family['collect'] = ({ node }, emit) => {
-    if (node.tier === undefined) return
-    const sums = new Map<string, number>()
-    for (const { topic, index, isLeader, highWatermark } of node.partitions.all()) {
-      const pointer = node.partitions.image.topics.get(topic)?.partitions[index]?.tier
-      if (!isLeader || pointer === undefined) continue
-      sums.set(topic, (sums.get(topic) ?? 0) + read(pointer, highWatermark))
-    }
+  const collect: Family['collect'] = (source, emit) => {
+    if (source.node.tier === undefined) return
+    const sums = sumsByTopic(source, ({ topic, index, highWatermark }) => {
+      const pointer = source.node.partitions.image.topics.get(topic)?.partitions[index]?.tier
+      return pointer && read(pointer, highWatermark)
+    })
     for (const [topic, sum] of sums) emit({ topic }, sum)
   }
   return { name, type: 'gauge', help, collect }
@@ -73,7 +74,7 @@ export const TIER_FAMILIES: readonly Family[] = [
     help: 'While the object store is failing: how long the disks last at the current write rate.',
     // A node that has tiered topics but no store in its settings fills its disks too.
     collect({ node }, emit) {
-      const seconds = node.health.tier?.diskSecondsLeft
+      const seconds = node.health.tier.diskSecondsLeft
       if (seconds !== undefined) emit({}, seconds)
     },
   },

@@ -113,12 +113,12 @@ function* brokerEvents(
   if (before === undefined) yield event('registered', 'joined the cluster')
   if (isRestart) yield event('restarted', 'restarted')
   if (after.isInControlledShutdown && before?.isInControlledShutdown === false) {
-    yield event('stopping', 'began a controlled shutdown')
+    yield event('stopping', 'began a drain or a controlled shutdown')
   }
   if (after.isFenced && before?.isFenced === false && !isRestart) {
     const isPlanned = before.isInControlledShutdown || after.isInControlledShutdown
     yield isPlanned
-      ? event('fenced', 'stopped')
+      ? event('fenced', 'was drained or stopped')
       : event('fenced', 'went down and was fenced', 'critical')
   }
   if (!after.isFenced && (isRestart || before?.isFenced !== false)) {

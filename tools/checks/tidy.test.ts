@@ -294,6 +294,15 @@ const LOG_LAYERS: readonly string[] = [
   'store',
 ]
 
+/** The same for node/health/. Its other files apply the rules to the samples. */
+const HEALTH_LAYERS: readonly string[] = [
+  'findings',
+  'samples',
+  'rules',
+  'verdict.ts',
+  'monitor.ts sampler.ts',
+]
+
 /** Folders that may import every part of the product. */
 const OUTERMOST: readonly string[] = ['chaos-tests', 'tools/compat', 'tools/bench', 'tools']
 
@@ -614,21 +623,26 @@ function importTests(findings: Findings, files: () => readonly SourceFile[]): vo
     })
   })
 
-  it('imports only downward in the layers of storage/log/', () => {
-    const layerOf = (path: string) => {
-      return LOG_LAYERS.findIndex((layer) => layer.split(' ').includes(path.split('/')[2]!))
-    }
-    findings((file) => {
-      const { path } = file
-      if (!path.startsWith('storage/log/') || isTest(path) || path.endsWith('.suite.ts')) return []
-      if (layerOf(path) < 0) return [`${path}: belongs to no layer`]
-      return imports(file).flatMap(({ name, line }) => {
-        const target = posix.join(posix.dirname(path), name)
-        const isUpward = target.startsWith('storage/log/') && layerOf(target) > layerOf(path)
-        return isUpward ? [`${path}:${line}: ${target} is in a higher layer`] : []
+  for (const [folder, layers] of [
+    ['storage/log/', LOG_LAYERS],
+    ['node/health/', HEALTH_LAYERS],
+  ] as const) {
+    it(`imports only downward in the layers of ${folder}`, () => {
+      const layerOf = (path: string) => {
+        return layers.findIndex((layer) => layer.split(' ').includes(path.split('/')[2]!))
+      }
+      findings((file) => {
+        const { path } = file
+        if (!path.startsWith(folder) || isTest(path) || path.endsWith('.suite.ts')) return []
+        if (layerOf(path) < 0) return [`${path}: belongs to no layer`]
+        return imports(file).flatMap(({ name, line }) => {
+          const target = posix.join(posix.dirname(path), name)
+          const isUpward = target.startsWith(folder) && layerOf(target) > layerOf(path)
+          return isUpward ? [`${path}:${line}: ${target} is in a higher layer`] : []
+        })
       })
     })
-  })
+  }
 
   it('keeps metadata and coordinator away from sockets', () => {
     const sockets = /^(base\/(real\/|network)|kafka\/server\/)/

@@ -38,19 +38,7 @@ export const GROUPS: DashboardPlan = {
       ],
     },
     {
-      title: 'Estimated time to catch up',
-      kind: 'timeseries',
-      unit: 's',
-      description: 'Estimated from the last ten minutes. Empty if the lag is not shrinking.',
-      queries: [
-        query(
-          'sum by (group) (odradek_group_lag_records{group=~"$group"}) / ' +
-            '(-sum by (group) (deriv(odradek_group_lag_records{group=~"$group"}[10m])) > 0)',
-          '{{group}}',
-        ),
-      ],
-    },
-    {
+      id: 4,
       title: 'Members',
       kind: 'timeseries',
       unit: 'none',
@@ -58,6 +46,7 @@ export const GROUPS: DashboardPlan = {
       queries: [query('sum by (group) (odradek_group_members{group=~"$group"})', '{{group}}')],
     },
     {
+      id: 5,
       title: 'Rebalances',
       kind: 'timeseries',
       unit: 'ops',
@@ -65,6 +54,7 @@ export const GROUPS: DashboardPlan = {
       queries: [query('sum by (reason) (rate(odradek_group_rebalances_total[5m]))', '{{reason}}')],
     },
     {
+      id: 6,
       title: 'Rebalances in progress',
       kind: 'timeseries',
       unit: 's',
@@ -74,6 +64,7 @@ export const GROUPS: DashboardPlan = {
       ],
     },
     {
+      id: 7,
       title: 'Groups by state',
       kind: 'table',
       unit: 'none',
@@ -81,6 +72,7 @@ export const GROUPS: DashboardPlan = {
       queries: [query('sum by (state, protocol) (odradek_groups)')],
     },
     {
+      id: 8,
       title: 'Offset commits',
       kind: 'timeseries',
       unit: 'ops',
@@ -88,6 +80,7 @@ export const GROUPS: DashboardPlan = {
       queries: [query('sum by (result) (rate(odradek_offset_commits_total[1m]))', '{{result}}')],
     },
     {
+      id: 9,
       title: 'Rebalance duration (p99)',
       kind: 'timeseries',
       unit: 's',
@@ -101,6 +94,7 @@ export const GROUPS: DashboardPlan = {
       ],
     },
     {
+      id: 10,
       title: 'Share groups: acknowledgements',
       kind: 'timeseries',
       unit: 'ops',
@@ -110,6 +104,7 @@ export const GROUPS: DashboardPlan = {
       ],
     },
     {
+      id: 11,
       title: 'Share groups: records in flight',
       kind: 'timeseries',
       unit: 'short',
@@ -122,6 +117,7 @@ export const GROUPS: DashboardPlan = {
       ],
     },
     {
+      id: 12,
       title: 'Share groups: failures',
       kind: 'timeseries',
       unit: 'ops',

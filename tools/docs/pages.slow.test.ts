@@ -51,6 +51,16 @@ describe('tools/docs/pages', () => {
     })
   })
 
+  it('docs/operate/runbooks.md begins with the alerts that page', () => {
+    const rules = read('deploy/prometheus/alerts.yml').split('- alert: ').slice(1)
+    const paging = rules.filter((rule) => /^ +labels: \{severity: critical\}/m.test(rule))
+    const table = read('docs/operate/runbooks.md').split('\n## ')[1]!
+    assert.deepEqual(
+      table.match(/(?<=^\| \[)\w+/gm)?.sort(),
+      paging.map((rule) => rule.split('\n')[0]).sort(),
+    )
+  })
+
   it('the runbook of each finding exists', () => {
     const targets = Object.keys(CATALOGUE).map((kind) => ofKind(kind as Kind).runbook)
     for (const target of targets) {

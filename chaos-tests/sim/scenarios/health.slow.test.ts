@@ -20,8 +20,8 @@ import {
   Symptoms,
 } from '../../../node/health/findings/finding.ts'
 import { replicaSymptoms } from '../../../node/health/rules/replicas.ts'
-import { sourceOf } from '../../../node/metrics/all.ts'
 import { HEALTH_FAMILIES } from '../../../node/metrics/health.ts'
+import { Source } from '../../../node/metrics/source.ts'
 import { CLUSTER_OWNERS } from '../../../proto/methods.ts'
 import { AppendOutcome } from '../../../storage/log/write/append-outcome.ts'
 import { Operated } from './operated-cluster.ts'
@@ -72,7 +72,7 @@ async function expectFinding(all: Operated, kind: FindingKind, resource: string,
   const { running, host } = all.node(node)
   const series: Labels[] = []
   for (const family of HEALTH_FAMILIES) {
-    family.collect(sourceOf(running!, host.world), (labels, value) => {
+    family.collect(new Source(running!, host.world), (labels, value) => {
       if (labels['resource'] === resource || (labels['resource'] === undefined && value !== 0)) {
         if (labels['kind'] === kind) series.push(labels)
       }
@@ -233,6 +233,25 @@ describe('chaos-tests/sim: health findings', () => {
       await expectFinding(all, 'coordinator-unavailable', name, offsetsOf(all, 'billing').leader)
     })
 
+    scenario(
+      'stays quiet for a segment size that is below the minimum of topics',
+      async (all) => {
+        await all.commit('billing', 'orders', 3)
+        await expectQuiet(all, 2)
+      },
+      { 'offsets.topic.segment.bytes': '30000' },
+    )
+
+    scenario(
+      'reports an internal topic that the controller will not create',
+      async (all) => {
+        void all.node(1).running!.coordinators.offsetsTopic.create()
+        await expectFinding(all, 'coordinator-unavailable', '__consumer_offsets', 1)
+        assert.match(JSON.stringify(all.node(1).host.logLines), /coordinator.topic_rejected/)
+      },
+      { 'offsets.topic.num.partitions': '2000000' },
+    )
+
     scenario('stays quiet during an ordinary failover', async (all) => {
       await all.commit('billing', 'orders', 3)
       all.kill(offsetsOf(all, 'billing').leader)
@@ -294,8 +313,9 @@ describe('chaos-tests/sim: health findings', () => {
     scenario('reports a hanging transaction within seconds', async (all) => {
       await all.ask((await openTransaction(all, 60_000)).commit())
       leaveHanging(all)
-      const { evidence } = await expectFinding(all, 'last-stable-offset-stuck', 'orders-0', 4)
-      assert.match(evidence, /producer 999999/)
+      const found = await expectFinding(all, 'last-stable-offset-stuck', 'orders-0', 4)
+      assert.match(found.evidence, /producer 999999/)
+      assert.match(found.action, /transaction abort/)
     })
 
     scenario('reports a transaction whose markers are not written', async (all) => {
@@ -320,7 +340,8 @@ describe('chaos-tests/sim: health findings', () => {
         }
         leaveHanging(all)
         await expectQuiet(all, 19)
-        await expectFinding(all, 'last-stable-offset-stuck', 'orders-0', 4)
+        const { action } = await expectFinding(all, 'last-stable-offset-stuck', 'orders-0', 4)
+        assert.doesNotMatch(action, /abort/i, 'a silent coordinator may still commit it')
       },
       { 'transaction.max.timeout.ms': '20000' },
     )
@@ -435,7 +456,7 @@ describe('chaos-tests/sim: health findings', () => {
         }
         assert.match(await summaryWith({ evidence: 'Reworded.' }), /can lose records/)
         assert.match(await summaryWith({ risk: '' }), /can lose records/)
-        assert.equal(await summaryWith({ risk: 'availability' }), 'healthy')
+        assert.match(await summaryWith({ risk: 'availability' }), /some topics cannot survive/)
       },
     )
 

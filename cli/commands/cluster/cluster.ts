@@ -7,6 +7,9 @@ import { partitionHealth } from '../../../libraries/client/admin/replicas.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { type NodeView, viewAt } from '../../../libraries/client/majority.ts'
+import { ofKind, severityOf } from '../../../node/health/findings/catalogue.ts'
+import type { Verdict } from '../../../node/health/verdict.ts'
+import { NO_CONTROLLER, verdictOf } from '../../../node/health/verdict.ts'
 import { brokersOf, respondingFenced } from '../../client/brokers.ts'
 import {
   type ClusterWarning,
@@ -130,15 +133,23 @@ export interface ClusterHealth {
   readonly warnings: readonly ClusterWarning[]
   readonly nodes: readonly Omit<NodeHealth, 'findings' | 'warnings'>[]
   /** What only the text output needs. */
-  readonly text: {
-    readonly problems: readonly string[]
-    readonly isLeaderless?: boolean
-    readonly risksRecords?: boolean
-  }
+  readonly text: { readonly problems: readonly string[]; readonly isLeaderless?: boolean }
+  readonly verdict: Verdict
 }
 
+const FAILED: readonly NodeHealth['status'][] = ['isolated', 'fenced', 'unreachable']
+
 function unhealthy(problems: readonly string[]): ClusterHealth {
-  return { isHealthy: false, problems, findings: [], warnings: [], nodes: [], text: { problems } }
+  const verdict = verdictOf([ofKind('node-unreachable')])
+  return {
+    isHealthy: false,
+    problems,
+    findings: [],
+    warnings: [],
+    nodes: [],
+    text: { problems },
+    verdict,
+  }
 }
 
 /** Combines the metadata with what each node observes. */
@@ -151,11 +162,15 @@ export async function healthOf(cluster: Cluster): Promise<ClusterHealth> {
   const checked = brokers.map(async (broker): Promise<NodeHealth> => {
     const status = broker.isFenced ? (await responding).get(broker.brokerId) : undefined
     if (status === undefined) return healthOfNode(cluster, broker)
-    if (status === 'fenced') return { node: broker.brokerId, status, findingCount: 0, findings: [] }
-    // Only the node itself knows why its links fail, but others have taken over its partitions.
+    // A fenced node may be the controller, or know why its links fail, but it leads no partitions.
     const own = await healthOfNode(cluster, { ...broker, isFenced: false })
-    const findings = own.findings.filter(({ kind }) => kind !== 'partition-not-writable')
-    return { ...own, findings, status }
+    // Unless it is isolated, the other ends report its links too.
+    const findings = own.findings.filter(
+      ({ kind }) =>
+        kind !== 'partition-not-writable' && (kind !== 'link-down' || status === 'isolated'),
+    )
+    const findingCount = own.findingCount - own.findings.length + findings.length
+    return { ...own, findings, findingCount, status }
   })
   const nodes = [...(await Promise.all(checked)), ...unlistedNodes.map(healthOfUnlistedNode)]
   const findings = nodes.flatMap((one) => one.findings)
@@ -171,32 +186,35 @@ export async function healthOf(cluster: Cluster): Promise<ClusterHealth> {
       ...listed('unreachable nodes', idsOf(nodes, 'unreachable'), prefix),
     ]
   }
+  // Without a controller, the metadata of the partitions is out of date.
+  const partitions = isLeaderless ? undefined : await partitionHealth(remoteRequests(cluster))
+  const { total = 0, offline = [], underReplicated = [] } = partitions ?? {}
+  const ofPartitions = ({ length }: readonly unknown[], state: string) =>
+    length > 0 ? [`${length} of ${total} partitions ${state}`] : []
   const others = [
     ...nodes.flatMap(({ rejection }) => rejection ?? []),
-    // Without a controller, the metadata of the partitions is out of date.
-    ...(isLeaderless ? [] : await partitionProblems(cluster)),
+    ...ofPartitions(offline, 'have no leader'),
+    ...ofPartitions(underReplicated, 'are under-replicated'),
     ...(kinds.length > 0 ? [`nodes report ${kinds.join(', ')}`] : []),
   ]
-  const problems = [...ofNodes(''), ...others]
-  const risksRecords = nodes.some((one) => one.risksRecords)
+  const warnings = nodes.flatMap((one) => one.warnings ?? [])
+  const verdict = verdictOf([
+    ...(isLeaderless ? [NO_CONTROLLER] : []),
+    ...nodes.flatMap(({ status }) => (FAILED.includes(status) ? ofKind('node-down') : [])),
+    ...offline.map(() => ofKind('offline-partitions')),
+    ...underReplicated.map(() => ofKind('under-replicated-partitions')),
+    ...kinds.map((kind) => ({ kind, severity: 'critical' as const })),
+    ...warnings.map(({ kind, risk }) => ({ kind, risk, severity: severityOf(kind) })),
+  ])
   return {
-    isHealthy: problems.length === 0,
-    problems,
+    isHealthy: verdict.status !== 'degraded',
+    problems: [...ofNodes(''), ...others],
     findings,
-    warnings: nodes.flatMap((one) => one.warnings ?? []),
+    warnings: warnings.map(({ risk: _, ...warning }) => warning),
     nodes: nodes.map(({ node, status, findingCount }) => ({ node, status, findingCount })),
-    text: { problems: [...ofNodes('node '), ...others], isLeaderless, risksRecords },
+    text: { problems: [...ofNodes('node '), ...others], isLeaderless },
+    verdict,
   }
-}
-
-async function partitionProblems(cluster: Cluster): Promise<string[]> {
-  const { total, offline, underReplicated } = await partitionHealth(remoteRequests(cluster))
-  return [
-    ...(offline.length > 0 ? [`${offline.length} of ${total} partitions have no leader`] : []),
-    ...(underReplicated.length > 0
-      ? [`${underReplicated.length} of ${total} partitions are under-replicated`]
-      : []),
-  ]
 }
 
 function idsOf(nodes: ClusterHealth['nodes'], status: NodeHealth['status']): number[] {
@@ -208,27 +226,16 @@ function listed(label: string, ids: readonly number[], prefix = 'node '): string
   return ids.length === 0 ? [] : [`${label}: ${ids.map((id) => prefix + id).join(', ')}`]
 }
 
-/**
- * The first line of the output. It is `healthy` only if every node was checked, none is
- * indispensable, and no records are missing.
- */
-export function summaryOf({ isHealthy, text, warnings, nodes }: ClusterHealth): string {
+/** The first line of the output. It is `healthy` only if every node was checked. */
+export function summaryOf({ verdict, text, nodes }: ClusterHealth): string {
   const gaps = [
     ...listed('nodes not checked (they do not have this listener)', idsOf(nodes, 'no-listener')),
     ...listed('nodes not checked (they report no findings)', idsOf(nodes, 'unsupported')),
     ...listed('nodes not checked (needs Describe on the cluster)', idsOf(nodes, 'denied')),
   ]
-  if (!isHealthy) return [...text.problems, ...gaps].join('; ')
-  if (warnings.some(({ kind }) => kind === 'records-missing')) {
-    return ['working, but records may be missing', ...gaps].join('; ')
-  }
-  if (warnings.some(({ kind }) => kind === 'single-point-of-failure')) {
-    return ['working, but cannot survive the failure of a node', ...gaps].join('; ')
-  }
-  if (text.risksRecords) {
-    return ['working, but topics with one replica can lose records', ...gaps].join('; ')
-  }
-  return gaps.length === 0 ? 'healthy' : ['no problems found', ...gaps].join('; ')
+  if (verdict.status === 'degraded') return [...text.problems, ...gaps].join('; ')
+  const isUncertain = verdict.status === 'healthy' && gaps.length > 0
+  return [isUncertain ? 'no problems found' : verdict.summary, ...gaps].join('; ')
 }
 
 function printHealth(health: ClusterHealth, format: Format): void {

@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
+import { MAX_WAIT } from '../../../kafka/config/group-settings.ts'
 import { alterConfigs } from '../../../libraries/client/admin/configs.ts'
 import {
   deleteGroup,
@@ -162,6 +163,12 @@ function addAlter(group: Command): void {
         return withCluster(options, async (cluster) => {
           await alterConfigs(remoteRequests(cluster), { group: name }, Object.fromEntries(changes))
           printStatus(`altered group ${name}`)
+          if (
+            name.endsWith('*') &&
+            changes.some(([key, value]) => key !== MAX_WAIT && value !== null)
+          ) {
+            printStatus(`warning: only ${MAX_WAIT} applies to all groups with this prefix`)
+          }
         })
       },
     )

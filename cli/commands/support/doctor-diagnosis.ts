@@ -3,6 +3,7 @@
 import { messageOf, UserError } from '../../../base/errors.ts'
 import type { Finding as Diagnosed, Findings } from '../../../http/api/diagnosis.ts'
 import type { Session } from '../../../http/api/session.ts'
+import { verdictOf } from '../../../node/health/verdict.ts'
 import { HttpClient, isCertificateError, isMonitoringOnly } from '../../client/http-client.ts'
 import { type Finding, finding } from './doctor-checks.ts'
 
@@ -71,8 +72,13 @@ async function ask(node: URL, options: DiagnosisOptions): Promise<Findings | str
   return typeof found === 'string' || Array.isArray(found.findings) ? found : 'is not a node'
 }
 
-function rowsOf({ findings, unknown }: Findings): Finding[] {
+function rowsOf(all: Findings): Finding[] {
+  const { findings, unknown } = all
+  // Nodes up to 0.6.0 send no verdict.
+  const { status, summary } = all.verdict ?? verdictOf(findings)
   const rows = findings.filter(({ causeNode }) => causeNode === undefined).flatMap(withConsequences)
+  const worst = rows.some(({ verdict }) => verdict === 'fail') ? 'fail' : 'warn'
+  if (status !== 'healthy') rows.unshift(finding(CHECK, worst, `the cluster is ${summary}`))
   if (rows.length === 0) rows.push(finding(CHECK, 'ok', 'no findings'))
   if (unknown.length === 0) return rows
   const kinds = unknown.map(({ kind }) => kind).join(', ')
@@ -92,5 +98,6 @@ function rowOf({ kind, severity, title, evidence, action, details }: Diagnosed):
   const says = [`${title}.`, evidence, ...facts, action].filter(Boolean).join(' ')
   // Clients choose some of this text, and must not be able to control the terminal with it.
   const safe = says.replace(/[\p{Cc}\p{Cf}]/gu, '\ufffd')
-  return finding(kind, VERDICTS[severity], safe)
+  const isCaveat = severity === 'info' && verdictOf([{ kind, severity }]).status === 'warning'
+  return finding(kind, isCaveat ? 'warn' : VERDICTS[severity], safe)
 }

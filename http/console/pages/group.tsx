@@ -9,7 +9,7 @@ import { href } from '../route.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
 import { Chart } from '../ui/chart.tsx'
 import { GroupState } from '../ui/cluster.tsx'
-import { FindingsAbout, findings } from '../ui/findings.tsx'
+import { FindingsOf, findings } from '../ui/findings.tsx'
 import { useHeldBack } from '../ui/held-back.ts'
 import { Card, Empty, Meter, Notice, Page, Stat, Stats, Tabs } from '../ui/layout.tsx'
 import { Freshness, Loaded, sentence } from '../ui/resource.tsx'
@@ -70,7 +70,7 @@ export function GroupPage({ name }: { name: string }) {
       <Loaded resource={resource}>
         {(group) => (
           <>
-            <FindingsAbout matches={({ subject }) => subject.group === name} />
+            <FindingsOf group={name} />
             <Uncommitted group={group} />
             <Blocked partitions={blocked} />
             {jobs && !group.areOffsetsUnknown ? (

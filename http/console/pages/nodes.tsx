@@ -1,6 +1,6 @@
 /** Can I restart this node? The nodes, their disks and latency, the quorum and reassignments. */
 
-import type { NodeDetail, Nodes, RestartCheck } from '../../api/cluster.ts'
+import type { NodeDetail, Nodes } from '../../api/cluster.ts'
 import { useResource } from '../api/hooks.ts'
 import { byteRate, bytes, count, duration, plural, rate, UNKNOWN } from '../format.ts'
 import { href } from '../route.ts'
@@ -55,7 +55,7 @@ export function NodesPage() {
                     <NodeBadges node={node} />
                     <ClientAccessBadge node={node.id} />
                   </div>
-                  <Restart check={node.restart} />
+                  <Restart node={node} />
                   <NodeFacts node={node} />
                   {node.disks.map((disk) => (
                     <Disk key={disk.directory} disk={disk} />
@@ -76,11 +76,11 @@ export function NodesPage() {
   )
 }
 
-function Restart({ check }: { check: RestartCheck }) {
-  const [tone, title] = RESTART[check.verdict]
+function Restart({ node: { restart, status } }: { node: NodeDetail }) {
+  const [tone, title] = RESTART[restart.verdict]
   return (
-    <Notice tone={tone} title={title}>
-      {check.reasons.map((reason) => (
+    <Notice tone={tone} title={status === 'fenced' ? 'Running, but serves no clients' : title}>
+      {restart.reasons.map((reason) => (
         <p key={reason}>
           <Prose text={reason} />
         </p>
@@ -227,7 +227,7 @@ function NodeDetails({ node }: { node: NodeDetail }) {
   return (
     <>
       <FindingsAbout matches={({ subject }) => subject.node === node.id} />
-      <Restart check={node.restart} />
+      <Restart node={node} />
       <Stats>
         <Stat label="Partitions led">{count(node.leaders)}</Stat>
         <Stat label="Records in">{rate(node.recordsPerSecond)}</Stat>

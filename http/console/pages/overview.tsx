@@ -1,13 +1,13 @@
 /** Is anything wrong? Findings, throughput, nodes and the placement of partitions. */
-import { useState } from 'preact/hooks'
+import { useEffect, useMemo, useState } from 'preact/hooks'
 import type { Overview } from '../../api/cluster.ts'
-import { type Resource, useStream } from '../api/hooks.ts'
+import { type Resource, refresh, useStream } from '../api/hooks.ts'
 import { session } from '../api/session.ts'
 import { byteRate, compact, count, plural, rate } from '../format.ts'
 import { href } from '../route.ts'
 import { Chart } from '../ui/chart.tsx'
 import { NodeBadges } from '../ui/cluster.tsx'
-import { ClientAccessBadge, FindingList, findings, withoutConsequences } from '../ui/findings.tsx'
+import { ClientAccessBadge, FindingList, findings, rowsOf } from '../ui/findings.tsx'
 import { Card, Notice, Page, Stat, Stats } from '../ui/layout.tsx'
 import { Freshness, Loaded } from '../ui/resource.tsx'
 import { NodeLink } from '../ui/text.tsx'
@@ -111,54 +111,52 @@ export function OverviewPage() {
   )
 }
 
-/** Findings are sampled, so the live counts also decide whether the cluster is called healthy. */
+const TONES = { healthy: 'good', warning: 'warn', degraded: 'warn' } as const
+
 function Verdict({ overview }: { overview: Overview }) {
   const [isExpanded, setExpanded] = useState(false)
-  const { data, error } = findings.value
-  const list = withoutConsequences(data?.findings ?? [])
-  const { underReplicated, underMinIsr, offline } = overview.counts
-  const absent = overview.nodes.filter(({ state }) => state !== 'up')
-  const isDegraded =
-    absent.length + underReplicated + underMinIsr + offline > 0 ||
-    overview.controller === null ||
-    list.some(({ severity }) => severity === 'critical')
-  const hasWarnings = list.some((one) => one.severity !== 'info' || one.kind === 'too-few-replicas')
-  const verdict = hasWarnings
-    ? 'The cluster is working, but has warnings'
-    : 'The cluster is healthy'
-  const undecided = data?.unknown ?? []
+  const { data, error, receivedAtMs = 0 } = findings.value
+  const { nodes, counts, controller } = overview
+  const absent = nodes.filter(({ state }) => state !== 'up')
+  const lacking = counts.underReplicated + counts.underMinIsr + counts.offline
+  // The stream shows a change sooner than the next poll of the findings would.
+  const changedAtMs = useMemo(Date.now, [absent.length, lacking > 0, controller === null])
+  useEffect(refresh, [changedAtMs])
+  if (error) return <Notice tone="warn">Findings are unavailable: {error.message}</Notice>
+  if (data === undefined) return null
+  const { status, summary, isComplete } = data.verdict
+  const verdict =
+    status === 'healthy' && !isComplete ? 'No problems found' : `The cluster is ${summary}`
+  const [tone, title] =
+    status !== 'degraded' && receivedAtMs < changedAtMs
+      ? ['info' as const, 'Checking the cluster']
+      : [TONES[status], verdict]
+  const rows = rowsOf(data.findings)
   const every = `Every partition${session.value?.isRestricted ? ' of your topics' : ''}`
+  const undecided = data.unknown.map(({ kind, reason }) => `${kind}: ${reason}`).join('\n')
   return (
     <>
-      {isDegraded && (
-        <Notice tone="warn" title="The cluster is degraded">
-          {absent.map(({ id, state }) => `Node ${id} is ${state}. `)}
-          {overview.controller === null && 'There is no controller. '}
-          {underReplicated + underMinIsr + offline > 0 && 'Some partitions lack replicas. '}
-          {overview.controller !== null && offline === 0 && `${every} still has a leader. `}
-          <a href={href(['timeline'])}>See what happened</a>
-        </Notice>
-      )}
-      {!isDegraded && (
-        <Notice
-          tone={hasWarnings ? 'warn' : 'good'}
-          title={data && !error ? verdict : 'All nodes are up'}
-        >
-          <span class="muted">
-            {every} has a leader, and its replicas are in sync.{' '}
-            {error && `Findings are unavailable: ${error.message}`}
-            {undecided.length > 0 && (
-              <span title={undecided.map(({ kind, reason }) => `${kind}: ${reason}`).join('\n')}>
-                The checks for trends, such as a filling disk, start once there is enough data.
-              </span>
-            )}
+      <Notice tone={tone} title={title}>
+        {absent.map(
+          ({ id, state, status }) => `Node ${id} is ${status === 'fenced' ? status : state}. `,
+        )}
+        {controller === null && 'There is no controller. '}
+        {lacking > 0 && 'Some partitions lack replicas. '}
+        {controller !== null && counts.offline === 0 && `${every} has a leader. `}
+        {status === 'healthy' &&
+          rows.some(([one]) => one!.severity !== 'info') &&
+          'Some applications need attention. '}
+        {status === 'degraded' && <a href={href(['timeline'])}>See what happened</a>}
+        {status !== 'degraded' && undecided !== '' && (
+          <span class="muted" title={undecided}>
+            The checks for trends, such as a filling disk, start once there is enough data.
           </span>
-        </Notice>
-      )}
-      <FindingList list={isExpanded ? list : list.slice(0, FINDINGS_SHOWN)} />
-      {list.length > FINDINGS_SHOWN && (
+        )}
+      </Notice>
+      <FindingList rows={isExpanded ? rows : rows.slice(0, FINDINGS_SHOWN)} />
+      {rows.length > FINDINGS_SHOWN && (
         <button type="button" onClick={() => setExpanded(!isExpanded)}>
-          {isExpanded ? 'Show fewer findings' : `Show all ${list.length} findings`}
+          {isExpanded ? 'Show fewer findings' : `Show all ${rows.length} findings`}
         </button>
       )}
     </>
@@ -168,11 +166,13 @@ function Verdict({ overview }: { overview: Overview }) {
 function Totals({ overview }: { overview: Overview }) {
   const { nodes, counts, throughput, controller, unreachableNodes } = overview
   const up = nodes.filter(({ state }) => state === 'up').length
+  // As in the gauges, a partition that is under min ISR is under-replicated too.
+  const underReplicated = counts.underReplicated + counts.underMinIsr
   const problems = [
     counts.offline > 0 && `${count(counts.offline)} offline`,
     counts.unresponsive > 0 && `${count(counts.unresponsive)} not responding`,
     counts.underMinIsr > 0 && `${count(counts.underMinIsr)} under min ISR`,
-    counts.underReplicated > 0 && `${count(counts.underReplicated)} under-replicated`,
+    underReplicated > 0 && `${count(underReplicated)} under-replicated`,
   ].filter(Boolean)
   // The counts of unhealthy partitions include internal ones, so the total must too.
   const internal = counts.internalPartitions > 0 && `${count(counts.internalPartitions)} internal`

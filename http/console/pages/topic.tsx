@@ -7,7 +7,7 @@ import { navigate, route } from '../location.ts'
 import { href } from '../route.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
 import { GroupState, HealthBadge, Replicas } from '../ui/cluster.tsx'
-import { FindingsAbout } from '../ui/findings.tsx'
+import { FindingsOf } from '../ui/findings.tsx'
 import { Field } from '../ui/form.tsx'
 import { Card, Empty, Facts, Page, Stat, Stats, Tabs } from '../ui/layout.tsx'
 import { EmptyList, Freshness, Loaded } from '../ui/resource.tsx'
@@ -59,7 +59,7 @@ export function TopicPage({ name }: { name: string }) {
       <Loaded resource={resource}>
         {(topic) => (
           <>
-            <FindingsAbout matches={({ subject }) => subject.topic === name} />
+            <FindingsOf topic={name} />
             <div class={current === 'records' ? 'minor' : undefined}>
               <Totals topic={topic} />
             </div>

@@ -1,8 +1,10 @@
 /** Findings, each with its evidence and advice. */
 import { signal } from '@preact/signals'
 import { Fragment } from 'preact'
+import { groupBy } from '../../../base/group-by.ts'
 import type { Finding, Findings, Severity } from '../../api/diagnosis.ts'
-import type { Resource } from '../api/hooks.ts'
+import type { RequestOf } from '../../api/routes.ts'
+import { type Resource, useResource } from '../api/hooks.ts'
 import { duration } from '../format.ts'
 import { href } from '../route.ts'
 import { SubjectLinks } from './cluster.tsx'
@@ -17,19 +19,29 @@ export const SEVERITY_TONES = {
 } as const satisfies Record<Severity, string>
 
 const LISTED_MAX = 5
+export const FINDINGS_POLL_MS = 3000
 
 /** The findings of the whole cluster. The shell polls them for all pages. */
 export const findings = signal<Resource<Findings>>({})
 
 /** Shows the findings that concern one page. */
 export function FindingsAbout({ matches }: { matches: (finding: Finding) => boolean }) {
-  const found = findings.value.data?.findings.filter(matches) ?? []
-  const list = withoutConsequences(found)
+  return <FirstFindings list={findings.value.data?.findings.filter(matches) ?? []} />
+}
+
+/** A group or a topic asks for its own findings, which the list of the whole cluster may omit. */
+export function FindingsOf(filter: RequestOf<'findings'>) {
+  const { data } = useResource('findings', filter, FINDINGS_POLL_MS)
+  return <FirstFindings list={data?.findings ?? []} />
+}
+
+function FirstFindings({ list }: { list: readonly Finding[] }) {
+  const rows = rowsOf(list)
   return (
     <>
-      <FindingList list={list.slice(0, LISTED_MAX)} />
-      {list.length > LISTED_MAX && (
-        <a href={href([])}>See {list.length - LISTED_MAX} more findings on the overview</a>
+      <FindingList rows={rows.slice(0, LISTED_MAX)} />
+      {rows.length > LISTED_MAX && (
+        <a href={href([])}>See {rows.length - LISTED_MAX} more findings on the overview</a>
       )}
     </>
   )
@@ -50,40 +62,56 @@ export function ClientAccessBadge({ node }: { node: number }) {
   )
 }
 
-/** Leaves out the findings whose cause is in the list. */
-export function withoutConsequences(list: readonly Finding[]): Finding[] {
+/** Gives each problem one row. It leaves out the findings whose cause is in the list. */
+export function rowsOf(list: readonly Finding[]): Finding[][] {
   const causes = list.flatMap(({ consequences, subject }) => (consequences ? [subject.node] : []))
-  return list.filter(({ causeNode }) => causeNode === undefined || !causes.includes(causeNode))
+  const own = list.filter(({ causeNode }) => causeNode === undefined || !causes.includes(causeNode))
+  return [...groupBy(own, problemOf).values()]
+}
+
+/** Every node that a failing client contacts reports it. */
+function problemOf(finding: Finding): string {
+  const { kind, resource, conditions, subject } = finding
+  if (kind === 'tls-handshakes-failing') return `${kind} ${subject.clientHost}`
+  if (kind !== 'requests-rejected') return keyOf(finding)
+  return [kind, resource, conditions, subject.topic, subject.group].join()
 }
 
 const keyOf = ({ kind, resource, subject, causeNode }: Finding) =>
   [kind, resource, subject.node, subject.group, causeNode].join()
 
-export function FindingList({ list }: { list: readonly Finding[] }) {
-  if (list.length === 0) return null
+export function FindingList({ rows }: { rows: readonly Finding[][] }) {
+  if (rows.length === 0) return null
   return (
     <section class="card findings" aria-label="Findings">
-      {list.map((finding) => (
-        <Fragment key={keyOf(finding)}>
-          <FindingItem finding={finding} />
-          <Consequences cause={finding} />
+      {rows.map(([finding, ...same]) => (
+        <Fragment key={problemOf(finding!)}>
+          <FindingItem finding={finding!} />
+          <Related finding={finding!} same={same} />
         </Fragment>
       ))}
     </section>
   )
 }
 
-function Consequences({ cause }: { cause: Finding }) {
-  const { consequences = [], subject, severity } = cause
-  if (consequences.length === 0) return null
-  const list = findings.value.data?.findings.filter(({ causeNode }) => causeNode === subject.node)
+/** Folds the consequences of a failed node, or the same finding of other nodes. */
+function Related({ finding, same }: { finding: Finding; same: readonly Finding[] }) {
+  const { consequences = [], subject, severity } = finding
+  if (consequences.length + same.length === 0) return null
+  const effects = findings.value.data?.findings.filter(
+    ({ causeNode }) => causeNode === subject.node,
+  )
+  const text =
+    same.length > 0
+      ? `Also reported by ${same.map((one) => `node ${one.subject.node}`).join(', ')}`
+      : `As a result: ${consequences.map(({ summary }) => summary).join(' · ')}`
   return (
     <details class={`consequences ${SEVERITY_TONES[severity]}`}>
       <summary>
-        As a result: <Text value={consequences.map(({ summary }) => summary).join(' · ')} />
+        <Text value={text} />
       </summary>
-      {list?.map((finding) => (
-        <FindingItem key={keyOf(finding)} finding={finding} />
+      {(same.length > 0 ? same : effects)?.map((one) => (
+        <FindingItem key={keyOf(one)} finding={one} />
       ))}
     </details>
   )

@@ -45,7 +45,7 @@ export const GROUPS_SETTINGS: readonly Setting[] = [
       'of brokers.',
   ),
   int('offsets.topic.segment.bytes', 104_857_600, atLeast(1), FIXED).is(
-    'The segment size with which `__consumer_offsets` is created.',
+    'The segment size with which `__consumer_offsets` is created, raised to at least 1 MiB.',
   ),
   int(
     'share.coordinator.cold.partition.snapshot.interval.ms',

@@ -94,7 +94,7 @@ export const SHARE_GROUPS_SETTINGS: readonly Setting[] = [
       'of brokers.',
   ),
   int('share.coordinator.state.topic.segment.bytes', 104_857_600, atLeast(1), FIXED).is(
-    'The segment size with which `__share_group_state` is created.',
+    'The segment size with which `__share_group_state` is created, raised to at least 1 MiB.',
   ),
   int('share.coordinator.write.timeout.ms', 5000, atLeast(1), FIXED).is(
     'How long a write of share-partition state can wait for replication before it fails.',

@@ -49,7 +49,7 @@ export const TRANSACTIONS_SETTINGS: readonly Setting[] = [
       'of brokers.',
   ),
   int('transaction.state.log.segment.bytes', 104_857_600, atLeast(1), FIXED).is(
-    'The segment size with which `__transaction_state` is created.',
+    'The segment size with which `__transaction_state` is created, raised to at least 1 MiB.',
   ),
   bool('transaction.two.phase.commit.enable', false, null, FIXED).hasNoEffect(
     'two-phase commit is not supported.',

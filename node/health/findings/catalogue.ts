@@ -80,6 +80,9 @@ export function ofKind<K extends Kind>(kind: K): { kind: K; severity: Severity; 
   return { kind, severity, runbook }
 }
 
+/** A warning of a later release is assumed to matter. */
+export const severityOf = (kind: string): Severity => CATALOGUE[kind as Kind]?.[0] ?? 'warning'
+
 /** A lower rank means more harm. A kind of a later release comes first, and mere notes last. */
 export function rankOf({ kind, severity }: { kind: string; severity: Severity }): number {
   const rank = KINDS.indexOf(kind === HANGING_TRANSACTION ? 'last-stable-offset-stuck' : kind)

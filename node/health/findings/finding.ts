@@ -32,6 +32,8 @@ export interface Finding {
   readonly resource: string
   readonly subject: Subject
   readonly conditions?: readonly string[] | undefined
+  readonly topics?: readonly string[] | undefined
+  readonly risk?: 'records' | 'availability' | undefined
   readonly evidence: string
   readonly action: string
   readonly details: readonly { readonly label: string; readonly value: string }[]
@@ -190,7 +192,7 @@ function findingOf(symptom: Symptom, node: number, durationMs: number): HealthFi
   }
 }
 
-export function findingOfWarning({ risk: _, ...warning }: Warning): Guarded<Finding> {
+export function findingOfWarning(warning: Warning): Guarded<Finding> {
   const { kind } = warning
   return {
     ...warning,

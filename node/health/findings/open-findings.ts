@@ -1,9 +1,10 @@
 /** Keeps a finding open until it has had no symptoms for a minute, so that it does not flap. */
 
 import { durationText } from '../../../base/units.ts'
-import { MINUTE_MS } from '../samples/series.ts'
 import type { Finding } from './finding.ts'
 import type { Guarded } from './visibility.ts'
+
+const QUIET_MS = 60_000
 
 interface Open {
   readonly finding: Guarded<Finding>
@@ -38,7 +39,7 @@ export class OpenFindings {
       this.#open.set(key, { finding, sinceMs, seenMs: atMs })
     }
     for (const [key, { finding, seenMs }] of this.#open) {
-      if (atMs - seenMs < MINUTE_MS) continue
+      if (atMs - seenMs < QUIET_MS) continue
       this.#open.delete(key)
       cleared.push(finding)
     }

@@ -2,28 +2,21 @@
 
 import { groupBy } from '../../../base/group-by.ts'
 import { counted } from '../../../base/units.ts'
-import { isUnderReplicated } from '../../../base/wire/replication-factor.ts'
 import { demotedNodes } from '../../../kafka/metadata/image/demoted-nodes.ts'
-import {
-  leaderOf,
-  type MetadataImage,
-  type PartitionImage,
-} from '../../../kafka/metadata/image/image.ts'
+import type { MetadataImage, PartitionImage } from '../../../kafka/metadata/image/image.ts'
 import { ofKind } from '../findings/catalogue.ts'
 import type { Finding } from '../findings/finding.ts'
 import { detailsOf } from '../findings/visibility.ts'
+import type { PartitionCounts, TopicPartitionState } from '../samples/metadata.ts'
+import { listOf } from './placement.ts'
 
 const NAMED_PARTITIONS = 10
 
-interface Affected {
-  readonly name: string
-  readonly causeNode: number | undefined
-}
-
 export interface AvailabilityFacts {
   readonly image: MetadataImage
+  readonly counts: PartitionCounts
   readonly unreachableNodes: readonly number[]
-  isVisible(topic: string): boolean
+  isRunning(node: number): boolean
   /** Returns 0 if it is not known. */
   fencedForMs(node: number): number
 }
@@ -33,36 +26,36 @@ export function failedReplicaOf({ replicas }: PartitionImage, failed: readonly n
   return failed.find((id) => replicas.includes(id))
 }
 
-export function availabilityFindings(facts: AvailabilityFacts): Finding[] {
-  const { image, unreachableNodes, isVisible, fencedForMs } = facts
+export function availabilityFindings(
+  facts: AvailabilityFacts,
+  isVisible: (topic: string) => boolean = () => true,
+): Finding[] {
+  const { image, counts, unreachableNodes } = facts
   const findings = [...image.brokers.values()]
     .filter(({ id, isFenced }) => isFenced || unreachableNodes.includes(id))
-    .map(({ id, isFenced }) => nodeDown(id, isFenced, fencedForMs(id)))
+    .map(({ id, isFenced }) => nodeDown(id, isFenced, facts))
   const failed = findings.map(({ subject }) => subject.node!).sort((a, b) => a - b)
-  const offline: Affected[] = []
-  const underReplicated: Affected[] = []
-  for (const { name, partitions } of image.topics.values()) {
-    for (const state of partitions) {
-      const { index, isr } = state
-      const isOffline = leaderOf(image, state) < 0
-      if (!isOffline && !isUnderReplicated(state)) continue
-      if (!isVisible(name)) continue
-      const causes = isOffline ? failed : failed.filter((id) => !isr.includes(id))
-      const affected = { name: `${name}-${index}`, causeNode: failedReplicaOf(state, causes) }
-      ;(isOffline ? offline : underReplicated).push(affected)
-    }
-  }
-  for (const same of groupBy(offline, ({ causeNode }) => causeNode).values()) {
+  const shown = (all: readonly TopicPartitionState[]) => all.filter(({ topic }) => isVisible(topic))
+  const offline = groupBy(shown(counts.offline), ({ state }) => failedReplicaOf(state, failed))
+  for (const [causeNode, same] of offline) {
+    const finding = partitionsOf(same, 'offline')
+    const topics = [...new Set(same.map(({ topic }) => topic))].sort()
     findings.push({
-      ...partitionsOf(same, 'offline'),
+      ...finding,
+      title: `${finding.title} in ${topics.length === 1 ? 'topic' : 'topics'} ${listOf(topics)}`,
+      topics: topics.slice(0, NAMED_PARTITIONS),
+      causeNode,
       evidence: 'A partition without a leader can be neither read nor written.',
       action: 'Start the nodes that hold the replicas.',
     })
   }
   const demoted = [...demotedNodes(image).keys()].map((id) => `node ${id}`).join(' and ')
-  for (const same of groupBy(underReplicated, ({ causeNode }) => causeNode).values()) {
+  const causeOf = ({ state }: TopicPartitionState) =>
+    failed.find((id) => state.replicas.includes(id) && !state.isr.includes(id))
+  for (const [causeNode, same] of groupBy(shown(counts.underReplicated), causeOf)) {
     findings.push({
       ...partitionsOf(same, 'under-replicated'),
+      causeNode,
       evidence: 'Some replicas are not in the ISR, so fewer further failures can be tolerated.',
       action:
         demoted === ''
@@ -73,10 +66,11 @@ export function availabilityFindings(facts: AvailabilityFacts): Finding[] {
   return findings
 }
 
-function nodeDown(node: number, isFenced: boolean, durationMs: number): Finding {
+function nodeDown(node: number, isFenced: boolean, facts: AvailabilityFacts): Finding {
+  const fenced = facts.isRunning(node) ? 'is fenced' : 'is down'
   return {
     ...ofKind(isFenced ? 'node-down' : 'node-unreachable'),
-    title: `Node ${node} ${isFenced ? 'is down' : 'does not respond'}`,
+    title: `Node ${node} ${isFenced ? fenced : 'does not respond'}`,
     resource: `node-${node}`,
     subject: { node },
     evidence: isFenced
@@ -84,20 +78,22 @@ function nodeDown(node: number, isFenced: boolean, durationMs: number): Finding 
       : 'It did not report its findings. It may be down or overloaded.',
     action: `Check that node ${node} is running and not drained, and that its peers can reach it.`,
     details: [],
-    durationMs: Math.round(durationMs),
+    durationMs: Math.round(facts.fencedForMs(node)),
   }
 }
 
-function partitionsOf(affected: readonly Affected[], state: 'offline' | 'under-replicated') {
-  const names = affected.map(({ name }) => name)
+function partitionsOf(
+  affected: readonly TopicPartitionState[],
+  what: 'offline' | 'under-replicated',
+) {
+  const names = affected.map(({ topic, state }) => `${topic}-${state.index}`)
   const listed = names.toSorted().slice(0, NAMED_PARTITIONS).join(', ')
   return {
-    ...ofKind(`${state}-partitions`),
-    title: `${counted(names.length, 'partition')} ${names.length === 1 ? 'is' : 'are'} ${state}`,
+    ...ofKind(`${what}-partitions`),
+    title: `${counted(names.length, 'partition')} ${names.length === 1 ? 'is' : 'are'} ${what}`,
     resource: 'cluster',
     subject: {},
     details: detailsOf({ Partitions: names.length > NAMED_PARTITIONS ? `${listed}, …` : listed }),
     durationMs: 0,
-    causeNode: affected[0]!.causeNode,
   }
 }

@@ -4,33 +4,15 @@ import { bytesText, durationText } from '../../../base/units.ts'
 import { ofKind } from '../findings/catalogue.ts'
 import type { Finding } from '../findings/finding.ts'
 import { DESCRIBE_CLUSTER, describeTopic, detailsOf, type Guarded } from '../findings/visibility.ts'
+import type { DiskFacts, TopicUsage } from '../samples/disks.ts'
+import { DISK_TREND_MS } from '../samples/disks.ts'
 import { HOUR_MS, MINUTE_MS, type Series } from '../samples/series.ts'
 
-export const DISK_TREND_MS = 30 * MINUTE_MS
 export const DISK_HISTORY_MIN_MS = 10 * MINUTE_MS
 const HORIZON_MS = 4 * HOUR_MS
 const LOW_SHARE = 0.15
 const CRITICAL_SHARE = 0.05
 const NAMED_TOPICS = 3
-
-/** The replicas of one topic in one directory. Retention limits are infinite if there are none. */
-export interface TopicUsage {
-  readonly topic: string
-  readonly sizeBytes: Series
-  readonly replicaCount: number
-  readonly retentionMs: number
-  readonly retentionBytes: number
-  readonly segmentMs: number
-  readonly segmentBytes: number
-}
-
-export interface DiskFacts {
-  readonly node: number
-  readonly directory: string
-  readonly sizeBytes: number
-  readonly usedBytes: Series
-  readonly topics: readonly TopicUsage[]
-}
 
 interface Growth {
   readonly topic: string

@@ -4,26 +4,14 @@ import { bytesText } from '../../../base/units.ts'
 import { ofKind } from '../findings/catalogue.ts'
 import type { Finding } from '../findings/finding.ts'
 import { describeTopic, detailsOf, type Guarded } from '../findings/visibility.ts'
+import type { Inflow } from '../samples/inflows.ts'
+import { HOT_MINUTES, isBusy } from '../samples/inflows.ts'
 import { MINUTE_MS } from '../samples/series.ts'
 
-export const HOT_MINUTES = 5
-const HOT_BYTES_PER_SECOND = 100_000
 const HOT_FACTOR = 3
-
-export interface Inflow {
-  readonly topic: string
-  readonly partition: number
-  readonly leader: number
-  /** Bytes per second in each of the last minutes, newest first. A new leader has fewer. */
-  readonly rates: readonly number[]
-}
 
 const meanOf = (values: readonly number[]) =>
   values.reduce((sum, value) => sum + value, 0) / values.length
-
-/** Whether a partition has received enough to be hot, whatever the others received. */
-export const isBusy = ({ rates }: Inflow): boolean =>
-  rates.length >= HOT_MINUTES && rates.every((rate) => rate > HOT_BYTES_PER_SECOND)
 
 /** Examines one topic. The result is unknown until the rates of all partitions are known. */
 export function hotPartitions(

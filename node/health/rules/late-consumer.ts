@@ -9,42 +9,10 @@ import { MAX_WAIT } from '../../../kafka/config/group-settings.ts'
 import { ofKind } from '../findings/catalogue.ts'
 import type { Finding } from '../findings/finding.ts'
 import { describeGroup, describeTopic, detailsOf, type Guarded } from '../findings/visibility.ts'
-import type { Wait } from '../samples/waits.ts'
+import type { ReaderFacts, WaitingPartition } from '../samples/waits.ts'
 import { ofReader } from './unread-records.ts'
 
-export interface Owner {
-  readonly memberId: string
-  readonly clientId: string
-  readonly clientHost: string
-}
-
-export interface WaitingPartition {
-  readonly partition: number
-  /** Without a commit, this is where the partition ended when it was assigned. */
-  readonly offset: number
-  readonly isCommitted: boolean
-  /** Excludes transaction markers, aborted records and everything past the last stable offset. */
-  readonly lag: number
-  /** How long an open transaction has held back the records that follow. */
-  readonly blockedMs: number
-  readonly wait: Wait
-  /** Undefined during a rebalance. */
-  readonly owner: Owner | undefined
-  /** Whether the owner is working through the backlog of any partition. */
-  readonly isOwnerBusy: boolean
-}
-
-/** What a group does with one topic. */
-export interface ReaderFacts {
-  readonly group: string
-  readonly topic: string
-  readonly isQueue: boolean
-  readonly hasMembers: boolean
-  readonly limitMs: number
-  /** Whether a backlog is acceptable as long as the group advances. */
-  readonly mayHaveBacklog: boolean
-  readonly partitions: readonly WaitingPartition[]
-}
+const CHECK_CONSUMER = 'Check the log of the consumer, which may fail or hang.'
 
 export function* lateConsumers(facts: ReaderFacts): Generator<Guarded<Finding>> {
   const { partitions, limitMs } = facts
@@ -58,7 +26,7 @@ export function* lateConsumers(facts: ReaderFacts): Generator<Guarded<Finding>> 
   if (worst === undefined) return
   const isStalled = late.every(({ wait }) => wait.stalledMs >= limitMs) && !worst.isOwnerBusy
   if (isStalled || !facts.mayHaveBacklog)
-    yield staleFinding(facts, worst, isStalled && !facts.hasMembers)
+    yield staleFinding(facts, worst, isStalled && !facts.hasMembers, stuck.length > 0)
 }
 
 function declaration(group: string): string {
@@ -75,11 +43,14 @@ function staleFinding(
   facts: ReaderFacts,
   worst: WaitingPartition,
   isStopped: boolean,
+  isStuck: boolean,
 ): Guarded<Finding> {
   const { group, topic, isQueue, limitMs } = facts
-  const remedy = isQueue
+  let remedy = isQueue
     ? 'Check that the running jobs finish, or add workers.'
     : 'Add consumers, or speed them up.'
+  if (isStuck) remedy = CHECK_CONSUMER
+  if (isStopped) remedy = 'Start its application.'
   return {
     ...ofKind('consumer-stale'),
     ...ofReader(group, topic),
@@ -88,7 +59,7 @@ function staleFinding(
     evidence:
       `Records of ${topic}-${worst.partition} have waited for at least ` +
       `${durationText(worst.wait.waitedMs)}, and the group allows ${durationText(limitMs)}.`,
-    action: `${isStopped ? 'Start its application.' : remedy} ${declaration(group)}`,
+    action: `${remedy} ${declaration(group)}`,
   }
 }
 
@@ -113,7 +84,7 @@ function stuckFinding(
         `partition is assigned and has ${counted(lag, 'unread record')}.`
       : `The group has no committed offset in ${place}, although the partition is assigned and ` +
         `has received ${counted(lag, 'record')} since then, the first of them ${waited} ago.`,
-    action: `Check the log of the consumer, which may fail or hang. ${declaration(group)}`,
+    action: `${CHECK_CONSUMER} ${declaration(group)}`,
     details: detailsOf({
       Member: owner?.memberId,
       'Client ID': owner?.clientId,

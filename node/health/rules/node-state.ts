@@ -4,8 +4,12 @@ import { counted, durationText } from '../../../base/units.ts'
 import type { ConnectionUsage } from '../../../kafka/server/connection-limits.ts'
 import { type Kind, ofKind } from '../findings/catalogue.ts'
 import type { Finding } from '../findings/finding.ts'
-import { DESCRIBE_CLUSTER, type Guarded } from '../findings/visibility.ts'
+import { DESCRIBE_CLUSTER, describeTopic, type Guarded } from '../findings/visibility.ts'
+import { CRASHES_KEPT } from '../samples/crashes.ts'
+import { DEPARTURES_KEPT } from '../samples/isr-departures.ts'
 import { HOUR_MS, MINUTE_MS, type Series } from '../samples/series.ts'
+import type { TrafficFacts } from '../samples/traffic.ts'
+import { QUIET_MS } from '../samples/traffic.ts'
 
 const NEAR_LIMIT_SHARE = 0.8
 const EXPIRING_MS = 14 * 24 * HOUR_MS
@@ -110,5 +114,49 @@ export function* backupOverdue(node: number, ages: Series): Generator<Guarded<Fi
     title: 'The cluster has no recent backup',
     evidence: 'No backup has completed within twice `backup.interval.ms`.',
     action: 'Remove the cause that `odradek backup list` prints.',
+  }
+}
+
+export function* nodeCrashing(
+  node: number,
+  crashesMs: readonly number[],
+  nowMs: number,
+): Generator<Guarded<Finding>> {
+  if (crashesMs.filter((atMs) => Math.abs(nowMs - atMs) < HOUR_MS).length < CRASHES_KEPT) return
+  yield {
+    ...ofNode('node-crashing', node),
+    title: `Node ${node} keeps crashing`,
+    evidence: `Its last ${CRASHES_KEPT} starts within an hour each followed a crash.`,
+    action: 'Read the end of its previous log, and check whether it ran out of memory.',
+  }
+}
+
+/** One failure that removes a node from many ISRs is not flapping, and neither is a restart. */
+export function isrFlapping(node: number): Guarded<Finding> {
+  return {
+    ...ofNode('isr-flapping', node),
+    title: `Replicas on node ${node} keep falling out of sync`,
+    evidence: `One of them has left its ISR at least ${DEPARTURES_KEPT} times in 10 minutes.`,
+    action: `Check the disks, the CPU and the network of node ${node}.`,
+  }
+}
+
+/** A node that leads only unused topics is expected to have no clients. */
+export function* leaderWithoutClients(
+  node: number,
+  { unvisited, nodes }: TrafficFacts,
+): Generator<Guarded<Finding>> {
+  const topic = nodes.flatMap(({ usedTopics }) => usedTopics).find((one) => unvisited.has(one))
+  if (topic === undefined || !nodes.some(({ hasClients }) => hasClients)) return
+  yield {
+    ...ofNode('leader-without-clients', node),
+    title: `Clients may be unable to reach node ${node}`,
+    evidence:
+      `It has had no producer or consumer for over ${durationText(QUIET_MS)}, although it ` +
+      'leads partitions of a topic that is in use, and other nodes serve clients.',
+    action:
+      "Run `odradek cluster verify` on a client's machine. If it fails, run `odradek node " +
+      `drain\` on node ${node}, and check its advertised.listeners and the firewall.`,
+    details: [{ label: 'Topic', value: topic, needs: [describeTopic(topic)] }],
   }
 }

@@ -3,112 +3,46 @@
  * active controller reports these warnings, because they describe the whole cluster.
  */
 
-import type { Clock } from '../../../base/clock.ts'
 import { groupBy } from '../../../base/group-by.ts'
 import { commandOf } from '../../../base/shell-command.ts'
-import { Slices } from '../../../base/slices.ts'
-import { replicationFactorOf, SINGLE_REPLICA_RISK } from '../../../base/wire/replication-factor.ts'
+import { SINGLE_REPLICA_RISK } from '../../../base/wire/replication-factor.ts'
 import { isInternalTopic } from '../../../base/wire/topic-names.ts'
 import type { MetadataImage } from '../../../kafka/metadata/image/image.ts'
-import { ClusterRules } from '../../../kafka/metadata/partitions/cluster-rules.ts'
 import { placementNodes } from '../../../kafka/metadata/placement/cluster-layout.ts'
 import type { PlacementNode } from '../../../kafka/metadata/placement/layout.ts'
-import type { Steps } from '../../../kafka/metadata/placement/spread.ts'
 import { planVoters } from '../../../kafka/metadata/placement/voters.ts'
-import type { MetadataQuorum } from '../../../kafka/metadata/quorum/quorum.ts'
 import { hasReplicas } from '../../../kafka/metadata/rebalance/decisions.ts'
-import {
-  type ClusterPlan,
-  NO_PLAN,
-  type PlanningContext,
-  planCluster,
-} from '../../../kafka/metadata/rebalance/planning.ts'
+import type { ClusterPlan, PlanningContext } from '../../../kafka/metadata/rebalance/planning.ts'
 import { storedPlan } from '../../../kafka/metadata/rebalance/stored-plan.ts'
 import type { Warning } from '../findings/finding.ts'
 import { describeTopic } from '../findings/visibility.ts'
+import type { FragileTopic } from '../samples/metadata.ts'
 
 /** The smallest quorum that survives a failure. */
 const VOTERS_MIN = 3
 /** A node is uneven if a rebalance would change its count by this share, and by this number. */
 const UNEVEN_SHARE = 0.2
 const UNEVEN_COUNT = 3
-/** How long a review may hold the event loop. It continues at the next call. */
-const TURN_MS = 10
-/** A large cluster is reviewed less often, so that reviews take a constant share of the time. */
-const PAUSE_MS_PER_PARTITION = 2
-const SMALL_CLUSTER_PARTITIONS = 500
 const LISTED_MAX = 5
 
-export interface PlacementReviewDeps {
-  readonly nodeId: number
-  readonly clock: Clock
-  readonly quorum: Pick<MetadataQuorum, 'image' | 'leaderId' | 'voters'>
-  context(): PlanningContext
+export interface PlacementFacts {
+  readonly context: PlanningContext
+  readonly voterIds: readonly number[]
+  readonly fragile: readonly FragileTopic[]
+  /** What a rebalance would do. Only this fact can lag behind the metadata. */
+  readonly plan: ClusterPlan
 }
 
-export class PlacementReview {
-  readonly #deps: PlacementReviewDeps
-  /** The warnings about replication factors, and the image that they describe. */
-  #replication: { readonly image: MetadataImage; readonly warnings: Warning[] } | undefined
-  /** The result of the last complete review. */
-  #plan = NO_PLAN
-  #steps: Steps<ClusterPlan> | undefined
-  /** The image that the last review began with. */
-  #reviewed: MetadataImage | undefined
-  #nextReviewMs = 0
-
-  constructor(deps: PlacementReviewDeps) {
-    this.#deps = deps
-  }
-
-  /** Only the warning about an uneven cluster can lag behind the metadata. */
-  warnings(): readonly Warning[] {
-    const { nodeId, quorum } = this.#deps
-    const isController = quorum.leaderId === nodeId
-    const isRebalancing = storedPlan(quorum.image) !== undefined
-    if (isController && !isRebalancing) this.#continueReview()
-    else {
-      this.#plan = NO_PLAN
-      this.#steps = undefined
-      this.#reviewed = undefined
-    }
-    if (!isController) return []
-    const context = this.#deps.context()
-    const { image } = context
-    const nodes = placementNodes(image, context.settings)
-    if (this.#replication?.image !== image) {
-      this.#replication = { image, warnings: replicationWarnings(context, nodes) }
-    }
-    const voterIds = quorum.voters.map((voter) => voter.nodeId)
-    return [
-      ...voterWarnings(nodes, voterIds),
-      ...crowdedVoterWarnings(nodes, voterIds),
-      ...this.#replication.warnings,
-      ...unevenWarnings(this.#plan, context.settings.boolean('auto.leader.rebalance.enable')),
-      ...(isRebalancing ? [] : leavingWarnings(image, nodes, voterIds)),
-    ]
-  }
-
-  /** A review plans a rebalance without sizes, and may take several calls in a large cluster. */
-  #continueReview(): void {
-    const { clock, quorum, context } = this.#deps
-    const isDue = quorum.image !== this.#reviewed && clock.monotonicMs() >= this.#nextReviewMs
-    if (this.#steps === undefined && isDue) {
-      this.#reviewed = quorum.image
-      const nodes = { leavingNodes: [], joiningNodes: [] }
-      const request = { ...nodes, goal: 'rebalance', replicationFactor: 0, sizes: [], disks: [] }
-      this.#steps = planCluster(context(), request)
-    }
-    const slice = new Slices(clock, TURN_MS)
-    while (this.#steps !== undefined && !slice.isOver()) {
-      const step = this.#steps.next()
-      if (step.done !== true) continue
-      this.#plan = step.value
-      this.#steps = undefined
-      const excess = Math.max(0, quorum.image.partitionCount - SMALL_CLUSTER_PARTITIONS)
-      this.#nextReviewMs = clock.monotonicMs() + excess * PAUSE_MS_PER_PARTITION
-    }
-  }
+export function placementWarnings({ context, voterIds, fragile, plan }: PlacementFacts): Warning[] {
+  const { image, settings } = context
+  const nodes = placementNodes(image, settings)
+  return [
+    ...voterWarnings(nodes, voterIds),
+    ...crowdedVoterWarnings(nodes, [...voterIds]),
+    ...replicationWarnings(context, nodes, fragile),
+    ...unevenWarnings(plan, settings.boolean('auto.leader.rebalance.enable')),
+    ...(storedPlan(image) === undefined ? leavingWarnings(image, nodes, voterIds) : []),
+  ]
 }
 
 function voterWarnings(nodes: readonly PlacementNode[], voterIds: readonly number[]): Warning[] {
@@ -149,29 +83,34 @@ function crowdedVoterWarnings(nodes: readonly PlacementNode[], voters: number[])
     }))
 }
 
-/** Finds the topics that accept no writes after one failure, although more replicas would. */
+/** Reports the topics for which no node is safe to restart, even while all replicas are in sync. */
 function replicationWarnings(
-  { image, settings, internalReplicas }: PlanningContext,
+  { internalReplicas }: PlanningContext,
   nodes: readonly PlacementNode[],
+  fragile: readonly FragileTopic[],
 ): Warning[] {
   const brokerCount = nodes.filter(({ state }) => state === 'available' || state === 'down').length
-  const rules = new ClusterRules(image, settings)
-  const weak: { name: string; needed: number; isSingle: boolean }[] = []
-  for (const { name, partitions } of image.topics.values()) {
-    const needed = rules.of(name).minInsyncReplicas + 1
-    const hasFewer = (count: number) => partitions.some((one) => replicationFactorOf(one) < count)
-    const isSingle = !isInternalTopic(name) && brokerCount > 1 && hasFewer(2)
-    if (isSingle || (needed <= brokerCount && hasFewer(needed))) {
-      weak.push({ name, needed: Math.min(needed, brokerCount), isSingle })
-    }
-  }
+  if (brokerCount < 2) return []
   return [true, false].flatMap((isInternal): Warning[] => {
-    const topics = weak.filter(({ name }) => isInternalTopic(name) === isInternal)
+    // Internal topics raise an alert, which is pointless while the cluster is too small to comply.
+    const topics = fragile.filter(
+      ({ name, minIsr }) =>
+        isInternalTopic(name) === isInternal &&
+        (!isInternal || brokerCount > minIsr || brokerCount >= VOTERS_MIN),
+    )
     if (topics.length === 0) return []
-    const needed = topics.reduce((most, topic) => Math.max(most, topic.needed), 0)
-    const isConfigured = topics.every((one) => (internalReplicas(one.name) ?? 0) >= one.needed)
+    const neededBy = ({ minIsr }: FragileTopic) => Math.min(minIsr + 1, brokerCount)
+    const short = topics.filter((topic) => topic.replicationFactor < neededBy(topic))
+    const needed = short.reduce((most, topic) => Math.max(most, neededBy(topic)), 0)
+    const isConfigured = short.every((one) => (internalReplicas(one.name) ?? 0) >= neededBy(one))
     const option = isConfigured ? [] : ['--replication-factor', needed]
-    const risk = topics.some(({ isSingle }) => isSingle) ? 'records' : 'availability'
+    const actions = [
+      short.length > 0 && `Run \`${commandOf('odradek cluster rebalance', [], option)}\`.`,
+      topics.some(({ minIsr }) => minIsr >= brokerCount) &&
+        `Lower min.insync.replicas to less than the ${brokerCount} nodes, or add a node.`,
+    ]
+    const isSingle = !isInternal && topics.some((topic) => topic.replicationFactor === 1)
+    const risk = isSingle ? 'records' : 'availability'
     const ending = risk === 'records' ? ` ${SINGLE_REPLICA_RISK}` : ''
     const consequence = isInternal
       ? 'groups or transactions stop'
@@ -181,11 +120,11 @@ function replicationWarnings(
         kind: isInternal ? 'single-point-of-failure' : 'too-few-replicas',
         resource: isInternal ? 'internal-topics' : 'topics',
         evidence:
-          `These topics have too few replicas, so ${consequence} if one node fails: ` +
+          `These topics need all of their replicas, so ${consequence} if one node fails: ` +
           `${listOf(topics.map(({ name }) => name).sort())}.${ending}`,
         risk,
         evidenceNeeds: isInternal ? [] : topics.map(({ name }) => describeTopic(name)),
-        action: `Run \`${commandOf('odradek cluster rebalance', [], option)}\`.`,
+        action: actions.filter(Boolean).join(' '),
       },
     ]
   })

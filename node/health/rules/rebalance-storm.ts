@@ -6,9 +6,8 @@ import { causeText } from '../../timeline/rebalance-causes.ts'
 import { ofKind } from '../findings/catalogue.ts'
 import type { Finding } from '../findings/finding.ts'
 import { describeGroup, detailsOf, type Guarded } from '../findings/visibility.ts'
-import { MINUTE_MS } from '../samples/series.ts'
+import { STORM_WINDOW_MS } from '../samples/groups.ts'
 
-export const STORM_WINDOW_MS = 10 * MINUTE_MS
 const STORM_COUNT = 5
 const STORM_SHARE = 1 / 5
 /** The rebalances of a deployment are shorter than this, so they do not add up to a storm. */

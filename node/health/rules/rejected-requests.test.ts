@@ -5,7 +5,7 @@ import { simNodeSettings } from '../../../kafka/config/testing/node-settings.ts'
 import { Rejections } from '../../../kafka/server/rejections.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
 import { Node } from '../../node.ts'
-import { rejectedRequests } from './rejected-requests.ts'
+import { rejectedRequests, unmatchableRejection } from './rejected-requests.ts'
 
 describe('node/health/rules/rejected-requests', () => {
   it('warns of every rejection in a response, and of a topic that stays missing', async () => {
@@ -72,7 +72,33 @@ describe('node/health/rules/rejected-requests', () => {
     }
     const all = findings('')
     assert.equal(all.length, 6)
-    for (const [at, { action }] of all.entries())
-      assert.deepEqual(findings(`a:b, ${/add (.+) to the/.exec(action)![1]}`), all.toSpliced(at, 1))
+    for (const [at, { action }] of all.entries()) {
+      const entry = /add (.+) to the/.exec(action)![1]!
+      assert.deepEqual(findings(`a:b, ${entry}`), all.toSpliced(at, 1))
+      assert.equal(
+        unmatchableRejection(`${entry}, ::1:max.connections,${entry}:orders,`),
+        undefined,
+      )
+    }
+  })
+
+  it('warns of a declaration that can match nothing', () => {
+    for (const entry of [
+      'ui',
+      'ui:topic_authorization_failed',
+      'ui:TOPIC_AUTHORISATION_FAILED',
+      'User:ui:MISSING_TOPIC',
+      'MISSING_TOPIC:ui',
+      'ui: MISSING_TOPIC',
+      '*:MISSING_TOPIC',
+      'ui:MISSING_TOPIC:',
+      'ui:MISSING_TOPIC:orders-*',
+      'ui:MISSING_TOPIC;job:MISSING_TOPIC',
+      'ui:MISSING_TOPIC job:MISSING_TOPIC',
+      '[ui:MISSING_TOPIC]',
+    ]) {
+      assert.ok(unmatchableRejection(`job:producer_byte_rate,${entry}`)?.startsWith(entry), entry)
+    }
+    assert.equal(unmatchableRejection(''), undefined)
   })
 })

@@ -1,6 +1,8 @@
 /** The rule for a client that this node keeps rejecting or throttling. */
 
 import { counted, durationText, nameText } from '../../../base/units.ts'
+import * as codes from '../../../base/wire/error-codes.ts'
+import { topicNameFault } from '../../../base/wire/topic-names.ts'
 import {
   type Episode,
   entryOf,
@@ -82,4 +84,34 @@ function findingOf(node: number, episode: Readonly<Episode>, nowMs: number): Gua
     durationMs,
     needs: [DESCRIBE_CLUSTER, ...(named ? needs : [])],
   }
+}
+
+/** The causes of rejections that are not the names of Kafka errors. */
+const OTHER_CAUSES = [
+  MISSING_TOPIC,
+  'producer_byte_rate',
+  'consumer_byte_rate',
+  'request_percentage',
+  'controller_mutation_rate',
+  'connection_creation_rate',
+  'max.connections',
+  'ssl.principal.mapping.rules',
+]
+
+/** Explains the first entry of `expected.rejections` that can match no rejection. */
+export function unmatchableRejection(list: string): string | undefined {
+  // The name of a certificate's user contains commas, as in CN=backfill,O=shop.
+  const entries = list.split(/(?<!=[^:]*),/).map((entry) => entry.trim())
+  const wrong = entries.find((entry) => {
+    const parts = entry.split(':')
+    const at = parts.findIndex((part) => Object.hasOwn(codes, part) || OTHER_CAUSES.includes(part))
+    const hasTopic = at < parts.length - 1
+    if (at < 1 || /^(User:|["'[])|[*\s]$|:\w+[;\s]/.test(parts.slice(0, at).join(':')))
+      return entry !== ''
+    return hasTopic && topicNameFault(parts.slice(at + 1).join(':')) !== undefined
+  })
+  return (
+    wrong &&
+    `${wrong} matches nothing; write CLIENT:CAUSE or CLIENT:CAUSE:TOPIC as the finding shows it`
+  )
 }

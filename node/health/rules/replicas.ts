@@ -9,11 +9,11 @@ import type { CorruptRange } from '../../../storage/log/partition-log.ts'
 import { joined } from '../../../storage/log/segment/corrupt-ranges.ts'
 import type { LogStore } from '../../../storage/log/store/store.ts'
 import type { Coordinators } from '../../coordination/coordinators.ts'
+import type { CoordinatorTopicLookup } from '../../coordination/internal-topics.ts'
 import type { Partitions } from '../../replicas/partitions.ts'
 import type { Explanation, Symptom } from '../findings/finding.ts'
+import { STALL_MS } from '../samples/series.ts'
 
-/** Elections, log creation and coordinator loads normally finish well within this time. */
-export const STALL_MS = 5000
 const REPAIR_MS = 20_000
 const LISTED_RANGES_MAX = 10
 const ACKS_ALL = -1
@@ -249,5 +249,18 @@ function unavailableCoordinator(replica: Partition, phase: string): Symptom {
         `Resolve any other findings for ${topic}-${index} first. This node's log has the load ` +
         'error, such as corruption or a heap that is too small.',
     }),
+  }
+}
+
+export function* missingCoordinators(
+  topics: readonly CoordinatorTopicLookup[],
+): Generator<Symptom> {
+  for (const topic of topics) {
+    if (topic.rejection === undefined || topic.partitionCount() > 0) continue
+    const explain = () => ({
+      evidence: `The controller rejects the creation of ${topic.name} with ${topic.rejection}.`,
+      action: 'Correct the broker settings for this topic, such as its number of partitions.',
+    })
+    yield { kind: 'coordinator-unavailable', resource: { path: topic.name }, graceMs: 0, explain }
   }
 }

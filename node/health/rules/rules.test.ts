@@ -5,13 +5,14 @@ import { SimRandom } from '../../../base/sim/random.ts'
 import { SEED } from '../../../base/testing/test-run.ts'
 import type { RebalanceEntry } from '../../../kafka/coordinator/group/group-reads.ts'
 import { ofKind, rankOf } from '../findings/catalogue.ts'
+import { DeletedRecords } from '../samples/deleted-records.ts'
+import type { TopicUsage } from '../samples/disks.ts'
 import { lagTrendOf } from '../samples/lag-trend.ts'
 import { HOUR_MS, MINUTE_MS, SAMPLE_MS, Series } from '../samples/series.ts'
-import { diskFilling, type TopicUsage } from './disk-filling.ts'
+import { diskFilling } from './disk-filling.ts'
 import { hotPartitions } from './hot-partition.ts'
 import { backupOverdue, failingHandshakes, leaderLacksRecords } from './node-state.ts'
 import { rebalanceStorms } from './rebalance-storm.ts'
-import { DeletedRecords } from './unread-records.ts'
 
 const GB = 1e9
 

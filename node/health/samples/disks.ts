@@ -1,66 +1,53 @@
-/** Samples the free space of this node's directories, and the size of the topics in each. */
-
-import type { Disk } from '../../../base/disk.ts'
-import { StorageError } from '../../../base/errors.ts'
 import { groupBy } from '../../../base/group-by.ts'
 import type { NodeView } from '../../node-view.ts'
-import { DISK_TREND_MS, type DiskFacts, type TopicUsage } from '../rules/disk-filling.ts'
 import { MINUTE_MS, Series } from './series.ts'
 
-interface Directory {
-  sizeBytes: number
+export const DISK_TREND_MS = 30 * MINUTE_MS
+
+/** The replicas of one topic in one directory. Retention limits are infinite if there are none. */
+export interface TopicUsage {
+  readonly topic: string
+  readonly sizeBytes: Series
+  readonly replicaCount: number
+  readonly retentionMs: number
+  readonly retentionBytes: number
+  readonly segmentMs: number
+  readonly segmentBytes: number
+}
+
+export interface DiskFacts {
+  readonly node: number
+  readonly directory: string
+  readonly sizeBytes: number
   readonly usedBytes: Series
-  topics: readonly TopicUsage[]
-  /** Set while a measurement is in flight, so that a hung disk occupies only one thread. */
-  isMeasuring: boolean
+  readonly topics: readonly TopicUsage[]
 }
 
 export class DiskSamples {
-  readonly #node: Pick<NodeView, 'settings' | 'partitions'>
-  readonly #disk: Disk
-  readonly #directories = new Map<string, Directory>()
+  readonly #node: Pick<NodeView, 'settings' | 'partitions' | 'health'>
+  readonly #directories = new Map<string, { usedBytes: Series; topics: readonly TopicUsage[] }>()
   #topicsDueMs = Number.NEGATIVE_INFINITY
 
-  constructor(node: Pick<NodeView, 'settings' | 'partitions'>, disk: Disk) {
+  constructor(node: Pick<NodeView, 'settings' | 'partitions' | 'health'>) {
     this.#node = node
-    this.#disk = disk
     for (const path of [...node.settings.logDirectories, node.settings.metadataDirectory]) {
-      const usedBytes = new Series(DISK_TREND_MS)
-      this.#directories.set(path, { sizeBytes: 0, usedBytes, topics: [], isMeasuring: false })
+      this.#directories.set(path, { usedBytes: new Series(DISK_TREND_MS), topics: [] })
     }
-  }
-
-  sample(atMs: number): void {
-    for (const [path, directory] of this.#directories) void this.#measure(path, directory, atMs)
-    if (atMs < this.#topicsDueMs) return
-    this.#topicsDueMs = atMs + MINUTE_MS
-    this.#sampleTopics(atMs)
   }
 
   /** Omits the directories whose space is unknown. */
-  disks(): DiskFacts[] {
-    const node = this.#node.settings.nodeId
-    return [...this.#directories]
-      .filter(([, { sizeBytes }]) => sizeBytes > 0)
-      .map(([directory, samples]) => ({ node, directory, ...samples }))
-  }
-
-  async #measure(path: string, directory: Directory, atMs: number): Promise<void> {
-    if (directory.isMeasuring) return
-    directory.isMeasuring = true
-    try {
-      const { sizeBytes, freeBytes } = await this.#disk.space(path)
-      directory.sizeBytes = sizeBytes
-      directory.usedBytes.add(atMs, sizeBytes - freeBytes)
-    } catch (error) {
-      if (!(error instanceof StorageError)) throw error
-      directory.sizeBytes = 0
-    } finally {
-      directory.isMeasuring = false
-    }
+  sample(atMs: number): DiskFacts[] {
+    if (atMs >= this.#topicsDueMs) this.#sampleTopics(atMs)
+    return [...this.#directories].flatMap(([directory, history]) => {
+      const space = this.#node.health.spaces.get(directory)
+      if (space === undefined || space.sizeBytes === 0) return []
+      history.usedBytes.add(atMs, space.sizeBytes - space.freeBytes)
+      return { node: this.#node.settings.nodeId, directory, sizeBytes: space.sizeBytes, ...history }
+    })
   }
 
   #sampleTopics(atMs: number): void {
+    this.#topicsDueMs = atMs + MINUTE_MS
     const replicas = [...this.#node.partitions.all()].filter((one) => one.isLogReadable)
     const byDirectory = groupBy(replicas, ({ log }) => log.directory.replace(/\/[^/]*$/, ''))
     for (const [path, directory] of this.#directories) {

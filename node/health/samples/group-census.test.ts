@@ -4,7 +4,7 @@ import { SimWorld } from '../../../base/sim/world.ts'
 import { SEED } from '../../../base/testing/test-run.ts'
 import type { GroupStats } from '../../../kafka/coordinator/group/group-reads.ts'
 import { Offsets } from '../../../kafka/coordinator/group/offsets.ts'
-import { EMPTY_IMAGE } from '../../../kafka/metadata/image/image.ts'
+import { configKey, EMPTY_IMAGE, RESOURCE } from '../../../kafka/metadata/image/image.ts'
 import { GroupCensus } from './group-census.ts'
 
 function groupOf(
@@ -48,12 +48,12 @@ describe('node/health/samples/group-census', () => {
   ]
   const all = abandoned.toSpliced(2500, 0, ...notable)
 
-  async function take(reported: number) {
+  async function take(reported: number, image = EMPTY_IMAGE) {
     const world = new SimWorld(1)
     const { clock } = world.host('node').world
     const groups = { stats: () => all }
     const census = new GroupCensus(
-      { clock, groups, image: () => EMPTY_IMAGE },
+      { clock, groups, image: () => image },
       { reported, active: 1000, recent: 110 },
     )
     const result = await world.complete(census.take(), 1000)
@@ -89,5 +89,14 @@ describe('node/health/samples/group-census', () => {
     const { watched, reported, counts } = await take(1000)
     for (const { groupId } of notable) assert.ok(watched.has(groupId), groupId)
     assert.deepEqual([reported.size, counts[0]!.count], [13, all.length])
+  })
+
+  it('lets no group that a prefix declares displace the others', async () => {
+    const configs = EMPTY_IMAGE.configs.draft()
+    for (const name of ['socket-*', 'furthest-*']) {
+      configs.set(configKey(RESOURCE.group, name), new Map([['lag.max.wait.ms', '-1']]))
+    }
+    const { watched } = await take(100, { ...EMPTY_IMAGE, configs: configs.finish() })
+    for (const name of ['active', 'only-reader', 'just-stopped']) assert.ok(watched.has(name), name)
   })
 })

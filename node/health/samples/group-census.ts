@@ -3,12 +3,18 @@
  * Clients can create any number of groups, so the scan runs in slices, and its result has a
  * bounded number of groups.
  */
+
 import { getHeapStatistics } from 'node:v8'
 import type { Clock } from '../../../base/clock.ts'
 import { Slices } from '../../../base/slices.ts'
 import { MAX_WAIT } from '../../../kafka/config/group-settings.ts'
 import type { GroupStats } from '../../../kafka/coordinator/group/group-reads.ts'
-import { type MetadataImage, overridesOf, RESOURCE } from '../../../kafka/metadata/image/image.ts'
+import {
+  type MetadataImage,
+  overridesOf,
+  parseConfigKey,
+  RESOURCE,
+} from '../../../kafka/metadata/image/image.ts'
 import { budgetOf } from '../../client-state/heap.ts'
 
 /** The cost of watching a group is counted in offsets, whose history takes this much memory. */
@@ -65,6 +71,24 @@ function limitsOf(heapBytes: number | undefined): CensusLimits {
   return { reported: Math.min(120_000, HEAP_KIB / 2), active, recent: Math.min(30_000, active / 2) }
 }
 
+const prefixes = new WeakMap<object, { prefix: string; waitMs: string }[]>()
+
+/** Returns the `lag.max.wait.ms` of the longest name that ends in `*` and matches the group. */
+export function waitByPrefix({ configs }: MetadataImage, group: string): string | undefined {
+  if (!prefixes.has(configs)) {
+    const all = [...configs.entries()].flatMap(([key, overrides]) => {
+      const waitMs = overrides.get(MAX_WAIT)
+      if (waitMs === undefined || !key.endsWith('*')) return []
+      return { prefix: parseConfigKey(key).name.slice(0, -1), waitMs }
+    })
+    prefixes.set(
+      configs,
+      all.sort((a, b) => b.prefix.length - a.prefix.length),
+    )
+  }
+  return prefixes.get(configs)!.find(({ prefix }) => group.startsWith(prefix))?.waitMs
+}
+
 export class GroupCensus {
   /** The result of the last scan. */
   latest: Census
@@ -101,6 +125,7 @@ export class GroupCensus {
     await this.each((group) =>
       tally.add(group, {
         hasDeclaredWait: overridesOf(image(), RESOURCE.group, group.groupId).has(MAX_WAIT),
+        hasWaitByPrefix: waitByPrefix(image(), group.groupId) !== undefined,
         wasWatched: this.latest.watched.has(group.groupId),
       }),
     )
@@ -162,7 +187,10 @@ class Tally {
     this.#recent = new Shortlist(limits.recent)
   }
 
-  add(stats: GroupStats, known: Readonly<Record<'hasDeclaredWait' | 'wasWatched', boolean>>): void {
+  add(
+    stats: GroupStats,
+    known: Readonly<Record<'hasDeclaredWait' | 'hasWaitByPrefix' | 'wasWatched', boolean>>,
+  ): void {
     const { groupId, kind, state, memberCount, rebalancingMs, offsets } = stats
     const key = `${state} ${kind}`
     if (!this.#counts.has(key)) this.#counts.set(key, { state, protocol: kind, count: 0 })
@@ -184,9 +212,12 @@ class Tally {
       this.#active.add(candidate, 2)
       return
     }
-    const committedMs = this.#addOffsets(candidate, offsets)
+    // Only the groups with the default wait can stand in for each other.
+    const committedMs = known.hasWaitByPrefix ? 0 : this.#addOffsets(candidate, offsets)
     // New groups must not displace the services that are being watched.
     if (memberCount > 0) this.#active.add(candidate, known.wasWatched ? 1 : 0)
+    // Neither may the countless abandoned groups that a prefix can match.
+    else if (known.hasWaitByPrefix) this.#active.add(candidate, -1)
     // A share group has no commits that would show it to be abandoned.
     else this.#recent.add(candidate, kind === 'share' ? Number.MAX_SAFE_INTEGER : committedMs)
   }

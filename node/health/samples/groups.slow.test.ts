@@ -7,6 +7,7 @@ import { Producer } from '../../../libraries/client/producer.ts'
 import { TransactionalProducer } from '../../../libraries/client/transactional-producer.ts'
 import { Node } from '../../node.ts'
 import { EventLog } from '../../timeline/event-log.ts'
+import { groupFindings } from '../rules/groups.ts'
 import { GroupSamples } from './groups.ts'
 import { SAMPLE_MS } from './series.ts'
 
@@ -21,7 +22,7 @@ async function setUp() {
     'offsets.retention.check.interval.ms': '1000',
   }
   const node = await run(Node.start(own, simNodeSettings({ id: 1 }, settings), assert.ifError))
-  const samples = new GroupSamples(node, own.clock, new EventLog(node, own.clock))
+  const samples = new GroupSamples(node, own.clock, new EventLog(node, own.clock), groupFindings)
   const kindsAfter = async (count: number) => {
     for (let at = 0; at < count; at++) {
       await world.runFor(SAMPLE_MS)
@@ -37,7 +38,7 @@ async function setUp() {
   const close = () => {
     for (const host of ['outside', 'node-1']) world.host(host).kill()
   }
-  return { node, client, run, produce, kindsAfter, close }
+  return { node, samples, client, run, produce, kindsAfter, close }
 }
 
 describe('node/health/samples/groups', () => {
@@ -60,7 +61,7 @@ describe('node/health/samples/groups', () => {
   })
 
   it('judges a group on the topics that it subscribes to, also once it has stopped', async () => {
-    const { client, run, produce, kindsAfter, close } = await setUp()
+    const { samples, client, run, produce, kindsAfter, close } = await setUp()
     await run(new Producer(client).send('kept', [{ value: Buffer.alloc(1), partition: 0 }]))
     const join = async (...topics: string[]) => {
       const member = new GroupMember(client, { group: 'g', topics })
@@ -74,10 +75,14 @@ describe('node/health/samples/groups', () => {
     const member = await join('kept')
     await produce()
     assert.deepEqual(await kindsAfter(40), [])
+    await produce()
+    await kindsAfter(1)
+    assert.equal(samples.trend('g', () => true).verdict, 'caught-up')
     await run(member.close())
     assert.deepEqual(await kindsAfter(10), [])
     await join('kept', 't')
     assert.deepEqual(await kindsAfter(40), ['stuck-consumer', 'consumer-stale'])
+    for (const { action } of samples.findings()) assert.doesNotMatch(action, /add consumers/i)
     close()
   })
 

@@ -6,7 +6,7 @@ import { Slices } from '../../../base/slices.ts'
 import { NONE } from '../../../base/wire/errors.ts'
 import { isReplayGroup } from '../../../base/wire/queue/replay-groups.ts'
 import { VERIFY_PREFIX } from '../../../base/wire/topic-names.ts'
-import { MAX_WAIT } from '../../../kafka/config/group-settings.ts'
+import { MAX_WAIT, MAX_WAIT_DEFAULT_MS } from '../../../kafka/config/group-settings.ts'
 import { groupSettingValue } from '../../../kafka/config/group-values.ts'
 import type { GroupSnapshot, RebalanceEntry } from '../../../kafka/coordinator/group/group-reads.ts'
 import { overridesOf, RESOURCE } from '../../../kafka/metadata/image/image.ts'
@@ -14,13 +14,14 @@ import type { NodeView } from '../../node-view.ts'
 import type { EventLog } from '../../timeline/event-log.ts'
 import type { Finding } from '../findings/finding.ts'
 import type { Guarded } from '../findings/visibility.ts'
-import { lateConsumers, type Owner } from '../rules/late-consumer.ts'
-import { rebalanceStorms, STORM_WINDOW_MS } from '../rules/rebalance-storm.ts'
-import { DeletedRecords, type Reading } from '../rules/unread-records.ts'
 import type { PartitionLag } from './cluster-lags.ts'
+import type { Deletion, Reading } from './deleted-records.ts'
+import { DeletedRecords } from './deleted-records.ts'
+import { waitByPrefix } from './group-census.ts'
 import { type LagTrend, lagTrendOf, NO_TREND, type Progress } from './lag-trend.ts'
 import { UNKNOWN_LAG } from './partition-lags.ts'
-import { HOUR_MS, SAMPLE_MS, Series } from './series.ts'
+import { HOUR_MS, MINUTE_MS, SAMPLE_MS, Series } from './series.ts'
+import type { Owner, ReaderFacts } from './waits.ts'
 import { LogEndHistory, Wait } from './waits.ts'
 
 /** Bounds the work of sampling. With more offsets than fit these batches, groups take turns. */
@@ -30,6 +31,8 @@ const OFFSETS_PER_BATCH = 1000
 const CATCH_UP_SHARE = 0.05
 /** A share group counts as this many offsets, because its own are read from other nodes. */
 const SHARE_GROUP_COST = 20
+/** Rebalances are remembered for this long. */
+export const STORM_WINDOW_MS = 10 * MINUTE_MS
 const REBALANCES_MAX = 200
 /** A group that is empty for less than this has not been stopped. */
 const REJOIN_MS = 30_000
@@ -73,6 +76,17 @@ interface Sample {
   allowanceOf(topic: string): Allowance
 }
 
+export interface GroupFacts {
+  readonly group: string
+  readonly readers: readonly ReaderFacts[]
+  readonly deletions: readonly Deletion[]
+  readonly rebalances: readonly RebalanceEntry[]
+  readonly wallMs: number
+}
+
+/** Groups take turns, and their facts are large, so only the result of the rules is kept. */
+type GroupRules = (facts: GroupFacts) => Guarded<Finding>[]
+
 type SampledNode = Pick<NodeView, 'census' | 'groups' | 'lags' | 'quorum' | 'settings'>
 
 const keyOf = (topic: string, partition: number) => `${topic}/${partition}`
@@ -93,7 +107,7 @@ class GroupHistory {
   #waits = new Map<string, Wait>()
   #rebalances: readonly RebalanceEntry[] = []
 
-  add(sample: Sample): void {
+  add(sample: Sample): GroupFacts {
     const { group, offsets, atMs, wallMs, allowanceOf } = sample
     const { groupId, rebalances } = group
     this.sampledMs = atMs
@@ -108,13 +122,11 @@ class GroupHistory {
     this.#rebalances = [...forgotten.map(ended), ...rebalances]
       .filter((one) => one.atMs + (one.durationMs ?? Infinity) > wallMs - STORM_WINDOW_MS)
       .slice(-REBALANCES_MAX)
-    this.findings = [
-      ...this.#deleted
-        .update(groupId, committed, atMs)
-        .filter(({ resource }) => allowanceOf(resource).limitMs < Infinity),
-      ...this.#lateConsumers(sample),
-      ...rebalanceStorms(groupId, this.#rebalances, wallMs),
-    ]
+    const deletions = this.#deleted
+      .update(groupId, committed, atMs)
+      .filter(({ topic }) => allowanceOf(topic).limitMs < Infinity)
+    const readers = [...this.#readers(sample)]
+    return { group: groupId, readers, deletions, rebalances: this.#rebalances, wallMs }
   }
 
   #addProgress(offsets: readonly Measured[], atMs: number): void {
@@ -140,7 +152,7 @@ class GroupHistory {
     }
   }
 
-  *#lateConsumers({ group, offsets, atMs, wallMs, allowanceOf }: Sample) {
+  *#readers({ group, offsets, atMs, wallMs, allowanceOf }: Sample): Generator<ReaderFacts> {
     const isQueue = group.kind === 'share'
     const assigned = assignmentsOf(group)
     // A record that crashes each owner in turn causes rebalances, which must not end the wait.
@@ -176,7 +188,7 @@ class GroupHistory {
       const lag = this.topics.get(topic)?.lag
       const isCatchingUp =
         lag !== undefined && lag.latest < (1 - CATCH_UP_SHARE) * lag.at(atMs - limitMs)
-      yield* lateConsumers({
+      yield {
         group: group.groupId,
         topic,
         isQueue,
@@ -187,7 +199,7 @@ class GroupHistory {
           ...one,
           isOwnerBusy: busy.has(isQueue ? topic : one.owner),
         })),
-      })
+      }
     }
   }
 }
@@ -235,13 +247,15 @@ export class GroupSamples {
   readonly #node: SampledNode
   readonly #clock: Clock
   readonly #events: EventLog
+  readonly #rules: GroupRules
   readonly #histories = new Map<string, GroupHistory>()
   /** By topic ID and partition. */
   readonly #logEnds = new Map<string, LogEndHistory>()
   /** The groups that have not had their turn in this round. */
   #due: string[] = []
 
-  constructor(node: SampledNode, clock: Clock, events: EventLog) {
+  constructor(node: SampledNode, clock: Clock, events: EventLog, rules: GroupRules) {
+    this.#rules = rules
     this.#events = events
     this.#node = node
     this.#clock = clock
@@ -314,7 +328,8 @@ export class GroupSamples {
       })
       const allowanceOf = (topic: string) => this.#allowanceOf(group, topic)
       const offsets = [...measured, ...shared[at]!]
-      histories[at]!.add({ group, offsets, atMs, wallMs, allowanceOf })
+      const history = histories[at]!
+      history.findings = this.#rules(history.add({ group, offsets, atMs, wallMs, allowanceOf }))
     })
   }
 
@@ -391,11 +406,13 @@ export class GroupSamples {
   }
 
   #allowanceOf({ groupId, kind }: GroupSnapshot, topic: string): Allowance {
-    const overrides = overridesOf(this.#node.quorum.image, RESOURCE.group, groupId)
+    const { image } = this.#node.quorum
+    const overrides = overridesOf(image, RESOURCE.group, groupId)
     const text = (name: string) => groupSettingValue(name, overrides, this.#node.settings, topic)
-    const declaredMs = Number(text(MAX_WAIT))
+    const declared = overrides.get(MAX_WAIT) ?? waitByPrefix(image, groupId)
+    const declaredMs = Number(declared ?? MAX_WAIT_DEFAULT_MS)
     const limitMs = declaredMs < 0 ? Infinity : Math.max(SAMPLE_MS, declaredMs)
-    const isDeclared = overrides.has(MAX_WAIT)
+    const isDeclared = declared !== undefined
     if (kind !== 'share') return { limitMs, isDeclared }
     const isRateLimited = Number(text('share.rate.limit.records')) > 0
     const intervalMs = isRateLimited ? Number(text('share.rate.limit.interval.ms')) : 0
@@ -429,8 +446,9 @@ export class GroupSamples {
   trend(group: string, isVisible: (topic: string) => boolean): LagTrend {
     const history = this.#histories.get(group)
     if (history === undefined) return NO_TREND
+    const isRead = (topic: string) => isVisible(topic) && !history.droppedTopics.has(topic)
     return lagTrendOf({
-      topics: [...history.topics].filter(([topic]) => isVisible(topic)).map(([, one]) => one),
+      topics: [...history.topics].filter(([topic]) => isRead(topic)).map(([, one]) => one),
       hasMembers: history.hasMembers,
       isStuck: history.findings.some(
         ({ kind, subject }) => kind === 'stuck-consumer' && isVisible(subject.topic!),

@@ -1,9 +1,23 @@
 /** Samples the bytes that producers write to the partitions that this node leads. */
 
 import { isInternalTopic, VERIFY_PREFIX } from '../../../base/wire/topic-names.ts'
-import { HOT_MINUTES, type Inflow } from '../rules/hot-partition.ts'
 import { MINUTE_MS, Series } from './series.ts'
 import type { Flow } from './throughput.ts'
+
+export const HOT_MINUTES = 5
+const HOT_BYTES_PER_SECOND = 100_000
+
+export interface Inflow {
+  readonly topic: string
+  readonly partition: number
+  readonly leader: number
+  /** Bytes per second in each of the last minutes, newest first. A new leader has fewer. */
+  readonly rates: readonly number[]
+}
+
+/** Whether a partition has received enough to be hot, whatever the others received. */
+export const isBusy = ({ rates }: Inflow): boolean =>
+  rates.length >= HOT_MINUTES && rates.every((rate) => rate > HOT_BYTES_PER_SECOND)
 
 export class InflowSamples {
   readonly #nodeId: number

@@ -1,14 +1,11 @@
 /**
- * Warns about records that may have been acknowledged, and that no partition serves any more. The
- * evidence is on disk, so a warning outlasts restarts and ends when the operator deletes it.
+ * Finds records that may have been acknowledged, and that no partition serves any more. The
+ * evidence is on disk, so it outlasts restarts until the operator deletes it.
  */
 
 import type { Clock } from '../../../base/clock.ts'
 import type { Disk } from '../../../base/disk.ts'
 import { ignoreStorageError } from '../../../storage/log/shortage.ts'
-import type { Warning } from '../findings/finding.ts'
-import { describeTopic } from '../findings/visibility.ts'
-import { listOf } from '../rules/placement.ts'
 
 /** A large directory is listed less often, so that listings take a constant share of the time. */
 const PAUSE_MS_PER_ENTRY = 2
@@ -16,7 +13,6 @@ const PAUSE_MS_PER_ENTRY = 2
 const LOSSES_FILE = 'lost-records'
 
 export interface LostRecordsDeps {
-  readonly nodeId: number
   readonly clock: Clock
   readonly disk: Disk
   readonly directories: readonly string[]
@@ -25,15 +21,15 @@ export interface LostRecordsDeps {
 }
 
 export class LostRecords {
+  readonly path: string
   readonly #deps: LostRecordsDeps
-  readonly #path: string
   #isSaving = false
   #folders: string[] = []
   #listAtMs = 0
 
   constructor(deps: LostRecordsDeps) {
     this.#deps = deps
-    this.#path = `${deps.directories[0]}/${LOSSES_FILE}`
+    this.path = `${deps.directories[0]}/${LOSSES_FILE}`
   }
 
   /** Called once per second. After a storage error, the next call tries again. */
@@ -42,8 +38,8 @@ export class LostRecords {
     if (this.#isSaving || losses.every(({ size }) => size === 0)) return
     this.#isSaving = true
     try {
-      const names = this.#partitions()
-      await disk.replaceFile(this.#path, Buffer.from(`${names.join('\n')}\n`))
+      const names = this.partitions()
+      await disk.replaceFile(this.path, Buffer.from(`${names.join('\n')}\n`))
       for (const set of losses) for (const name of names) set.delete(name)
     } catch (error) {
       ignoreStorageError(error)
@@ -52,11 +48,11 @@ export class LostRecords {
     }
   }
 
-  #partitions(): string[] {
+  partitions(): string[] {
     const { disk, losses } = this.#deps
     let saved = ''
     try {
-      if (disk.exists(this.#path)) saved = disk.readFile(this.#path).toString()
+      if (disk.exists(this.path)) saved = disk.readFile(this.path).toString()
     } catch (error) {
       ignoreStorageError(error)
     }
@@ -64,35 +60,10 @@ export class LostRecords {
     return [...new Set(names)].filter((name) => name !== '')
   }
 
-  *warnings(): Generator<Warning> {
-    const { nodeId, clock } = this.#deps
-    const shared = { kind: 'records-missing', resource: `node-${nodeId}` } as const
-    if (clock.monotonicMs() >= this.#listAtMs) this.#list()
-    if (this.#folders.length > 0) {
-      yield {
-        ...shared,
-        evidence: `Node ${nodeId} has records in quarantine: ${listOf(this.#folders)}.`,
-        evidenceNeeds: this.#folders.map(permissionFor),
-        action: 'Run `odradek topic append FOLDER` if you need them, and then delete the folder.',
-      }
-    }
-    const partitions = this.#partitions()
-    if (partitions.length === 0) return
-    yield {
-      ...shared,
-      resource: `partitions-of-node-${nodeId}`,
-      evidence:
-        'These partitions have continued after an unclean election or the loss of their only ' +
-        `copy: ${listOf(partitions)}.`,
-      evidenceNeeds: partitions.map(permissionFor),
-      action:
-        'Restore a backup or produce the records again if you need them, and then delete ' +
-        `${this.#path} on node ${nodeId}.`,
-    }
-  }
-
-  #list(): void {
+  /** Returns the quarantine folders that hold records. */
+  folders(): readonly string[] {
     const { clock, disk, directories } = this.#deps
+    if (clock.monotonicMs() < this.#listAtMs) return this.#folders
     this.#folders = []
     this.#listAtMs = clock.monotonicMs()
     for (const directory of directories) {
@@ -108,9 +79,6 @@ export class LostRecords {
         ignoreStorageError(error) // The replicas in that directory have findings of their own.
       }
     }
+    return this.#folders
   }
 }
-
-/** Takes the name of a partition, or the path of its quarantine folder. */
-const permissionFor = (name: string) =>
-  describeTopic(name.replace(/^.*\/|-\d+(\.[^.]*-stray)?$/g, ''))

@@ -8,7 +8,6 @@
 
 import type { Clock } from '../../../base/clock.ts'
 import { RpcError, type RpcPeer } from '../../../base/rpc.ts'
-import { commandOf } from '../../../base/shell-command.ts'
 import { TRANSACTIONS_TOPIC } from '../../../kafka/coordinator/transaction/records.ts'
 import type { TransactionCoordinator } from '../../../kafka/coordinator/transaction/transaction-coordinator.ts'
 import type { MetadataImage } from '../../../kafka/metadata/image/image.ts'
@@ -24,28 +23,24 @@ import type { Partition } from '../../../replication/partition.ts'
 import { coordinatedTransactions } from '../../coordination/transaction-views.ts'
 import { type CallRoute, callRoute } from '../../peers/call-route.ts'
 import { helloOf, type SelfIdentity } from '../../peers/hello.ts'
-import type { Explanation, Symptom } from '../findings/finding.ts'
-import { STALL_MS } from '../rules/replicas.ts'
+import { STALL_MS } from './series.ts'
 
 /** How long an offset stalls before the coordinators are asked, and how often they are asked. */
 const ASK_AFTER_MS = 5000
 const RESPONSE_TIMEOUT_MS = 2000
 const QUERIES_MAX = 5000
-/** Transactional IDs are truncated to this length in findings, as clients may choose long ones. */
-const ID_LENGTH_MAX = 250
 
 export interface OpenTransactionsDeps {
   readonly self: SelfIdentity
   /** The cluster's time, which the coordinator uses for its timestamps. */
   readonly clock: Clock
   readonly coordinator: Pick<TransactionCoordinator, 'unfinished' | 'phase'>
-  readonly maxTimeoutMs: number
   image(): MetadataImage
   peer(nodeId: number): RpcPeer
 }
 
 /** A partition whose last stable offset is below its high watermark. */
-interface Blocked {
+export interface Blocked {
   readonly replica: Partition
   readonly offset: number
   readonly sinceMs: number
@@ -73,8 +68,8 @@ export class OpenTransactions {
     )
   }
 
-  *symptoms(replicas: Iterable<Partition>): Generator<Symptom> {
-    const { clock, maxTimeoutMs } = this.#deps
+  sample(replicas: Iterable<Partition>): Iterable<Blocked> {
+    const { clock } = this.#deps
     const before = this.#blocked
     this.#blocked = new Map()
     for (const replica of replicas) {
@@ -89,16 +84,8 @@ export class OpenTransactions {
         blocked = { replica, offset, sinceMs: clock.monotonicMs(), owner: undefined }
       }
       this.#blocked.set(replica, blocked)
-      const { owner } = blocked
-      const isStuck = owner === 'none' || owner?.isOverdue === true
-      yield {
-        kind: 'last-stable-offset-stuck',
-        resource: replica,
-        position: offset,
-        graceMs: isStuck ? 0 : maxTimeoutMs + STALL_MS,
-        explain: () => explain(blocked),
-      }
     }
+    return this.#blocked.values()
   }
 
   /** How long the last stable offset of a partition that this node leads has stalled. */
@@ -187,37 +174,8 @@ export class OpenTransactions {
  * Returns the producer whose open transaction holds back the last stable offset. Returns
  * undefined if the transaction has ended and its marker is not replicated yet.
  */
-function blockingProducer({ replica, offset }: Blocked) {
+export function blockingProducer({ replica, offset }: Blocked) {
   return replica.log.producers.describeOpen().find(({ currentTransactionStartOffset: start }) => {
     return start >= 0 && start <= offset
   })
-}
-
-function explain(blocked: Blocked): Explanation {
-  const { replica, offset, owner } = blocked
-  const producer = `producer ${blockingProducer(blocked)?.producerId ?? 'unknown'}`
-  const stuck =
-    `read_committed consumers cannot pass offset ${offset} (high watermark ` +
-    `${replica.highWatermark})`
-  if (typeof owner === 'object') {
-    // A client chose this text, so it is escaped and kept out of the command to paste.
-    const id = JSON.stringify(owner.transactionalId.slice(0, ID_LENGTH_MAX))
-    return {
-      evidence:
-        `${stuck}: the transaction of ${producer} (ID ${id}) is overdue in state ` +
-        `${owner.state}.`,
-      evidenceNeeds: [['describe', 'transactionalId', owner.transactionalId]],
-      action:
-        `Run \`odradek transaction describe ID\`; its partitions and its coordinator must ` +
-        `be writable.`,
-    }
-  }
-  const place = ['--topic', replica.topic, '--partition', replica.index]
-  return {
-    evidence:
-      owner === 'none'
-        ? `${stuck}: no coordinator knows the open transaction of ${producer}.`
-        : `${stuck}: the transaction of ${producer} is older than transaction.max.timeout.ms.`,
-    action: `Abort it with \`${commandOf('odradek transaction abort --hanging', [], place)}\`.`,
-  }
 }

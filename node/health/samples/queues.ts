@@ -1,16 +1,21 @@
 /** Samples the failed and the deleted jobs of the partitions that this node leads. */
 
-import { counted, nameText } from '../../../base/units.ts'
 import type { NodeView } from '../../node-view.ts'
 import { takesDeadLetters } from '../../share/dead-letter-topics.ts'
-import { ofKind } from '../findings/catalogue.ts'
-import type { Finding } from '../findings/finding.ts'
-import { describeTopic, type Guarded } from '../findings/visibility.ts'
-import { ofReader, unreadRecordsDeleted } from '../rules/unread-records.ts'
+import type { Place } from './recent-counts.ts'
 import { type RecentCount, RecentCounts } from './recent-counts.ts'
 
+export interface QueueFacts {
+  /** The share-partitions that cannot write their dead letters. */
+  readonly blocked: readonly Required<Place>[]
+  /** For each partition, the share of its retention hold that unfinished jobs use. */
+  readonly holds: readonly { readonly topic: string; readonly share: number }[]
+  readonly failed: readonly RecentCount[]
+  readonly deleted: readonly RecentCount[]
+}
+
 export class QueueSamples {
-  readonly #node: Pick<NodeView, 'partitions' | 'coordinators' | 'settings'>
+  readonly #node: Pick<NodeView, 'partitions' | 'coordinators'>
   readonly #failed = new RecentCounts()
   readonly #deleted = new RecentCounts()
   /** The last values of the counters of each replica, and of each share-partition. */
@@ -18,7 +23,7 @@ export class QueueSamples {
   readonly #losses = new WeakMap<object, { discarded: number; deleted: number }>()
   #deadLetters = 0
 
-  constructor(node: Pick<NodeView, 'partitions' | 'coordinators' | 'settings'>) {
+  constructor(node: Pick<NodeView, 'partitions' | 'coordinators'>) {
     this.#node = node
   }
 
@@ -40,75 +45,23 @@ export class QueueSamples {
     return this.#deadLetters
   }
 
-  *sample(atMs: number): Generator<Guarded<Finding>> {
+  sample(atMs: number): QueueFacts {
+    const { fetches, queues } = this.#node.coordinators.shares
+    const blocked: Required<Place>[] = []
     this.countDeadLetters(atMs)
-    for (const led of this.#node.coordinators.shares.fetches.partitions.all()) {
+    for (const led of fetches.partitions.all()) {
       const losses = led.state?.losses
       const place = { group: led.key.groupId, topic: led.replica.topic }
-      if (led.deadLetterFailure !== undefined) yield deadLettersBlocked(place.group, place.topic)
+      if (led.deadLetterFailure !== undefined) blocked.push(place)
       if (losses === undefined) continue
       const { discarded = 0, deleted = 0 } = this.#losses.get(losses) ?? {}
       this.#losses.set(losses, { ...losses })
       if (losses.discarded > discarded) this.#failed.add(place, losses.discarded - discarded, atMs)
       if (losses.deleted > deleted) this.#deleted.add(place, losses.deleted - deleted, atMs)
     }
-    for (const { replica, heldBytes, hold } of this.#node.coordinators.shares.queues.all()) {
-      if (heldBytes > hold.bytesMax / 2) yield holdFilling(replica.topic)
-    }
-    const node = this.#node.settings.nodeId
-    const lost = [
-      ...this.#failed.list(atMs).map(jobsFailing),
-      ...this.#deleted.list(atMs).map(unreadRecordsDeleted),
-    ]
-    for (const one of lost) {
-      const evidence = `${one.evidence} This counts the partitions on node ${node}.`
-      yield { ...one, evidence, subject: { ...one.subject, node } }
-    }
-  }
-}
-
-/** Without a group, the topic is a dead-letter topic. */
-function jobsFailing({ group, topic, count }: RecentCount): Guarded<Finding> {
-  const failed = `${counted(count, 'job')} failed for good`
-  if (group !== undefined) {
-    return {
-      ...ofKind('jobs-failing'),
-      ...ofReader(group, topic),
-      title: `Queue ${nameText(group)} discards failed jobs of ${topic}`,
-      evidence: `${failed}, and the group has no dead-letter topic.`,
-      action: 'Fix the error that the workers log, and give them a dead-letter topic.',
-    }
-  }
-  return {
-    ...ofKind('jobs-failing'),
-    title: `Failed jobs are arriving in ${topic}`,
-    ...ofTopic(topic),
-    evidence: `${failed}.`,
-    action: 'Fix the error that the dead letters name, and then replay them.',
-  }
-}
-
-function ofTopic(topic: string) {
-  const needs = [describeTopic(topic)]
-  return { resource: topic, subject: { topic }, details: [], durationMs: 0, needs }
-}
-
-function holdFilling(topic: string): Guarded<Finding> {
-  return {
-    ...ofKind('retention-hold-filling'),
-    ...ofTopic(topic),
-    title: `Retention may soon delete unfinished jobs of ${topic}`,
-    evidence: 'In one of its partitions, they use over half of `queue.retention.hold.bytes`.',
-    action: 'Start the workers of the group that `odradek queue list` shows as behind.',
-  }
-}
-
-function deadLettersBlocked(group: string, topic: string): Guarded<Finding> {
-  return {
-    ...ofKind('dead-letters-blocked'),
-    ...ofReader(group, topic),
-    title: `Queue ${nameText(group)} cannot write the dead letters of ${topic}`,
-    evidence: 'The failed records are kept, but delivery stops once they fill the in-flight limit.',
-    action: 'Fix the dead-letter topic as the log event share.dead_letter_failed says.',
+    const holds = queues.all().map(({ replica, heldBytes, hold }) => {
+      return { topic: replica.topic, share: heldBytes / hold.bytesMax }
+    })
+    return { blocked, holds, failed: this.#failed.list(atMs), deleted: this.#deleted.list(atMs) }
   }
 }

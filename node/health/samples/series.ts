@@ -1,6 +1,8 @@
 /** The samples of one measurement, in monotonic time. */
 
 export const SAMPLE_MS = 10_000
+/** Elections, log creation and coordinator loads normally finish well within this time. */
+export const STALL_MS = 5000
 export const MINUTE_MS = 60_000
 export const HOUR_MS = 60 * MINUTE_MS
 

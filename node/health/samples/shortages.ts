@@ -1,9 +1,8 @@
-/** Detects a full disk and a lack of file descriptors. */
+/** Measures the free space of the disks, and notices a lack of space or of file descriptors. */
 import type { Clock } from '../../../base/clock.ts'
 import type { Disk, DiskSpace } from '../../../base/disk.ts'
 import { StorageError } from '../../../base/errors.ts'
 import type { LogProbe } from '../../../storage/log/probe.ts'
-import type { Symptom } from '../findings/finding.ts'
 
 /** With less free space, a single batch of the default maximum size no longer fits. */
 const FULL_BELOW_BYTES = 1024 * 1024
@@ -13,7 +12,6 @@ const FULL_BELOW_SHARE = 1 / 16
 const REMEMBER_MS = 5000
 
 export interface ShortagesDeps {
-  readonly nodeId: number
   readonly clock: Clock
   readonly disk: Disk
   /** The log directories and the metadata directory. */
@@ -21,13 +19,12 @@ export interface ShortagesDeps {
   readonly probe: Pick<LogProbe, 'fullDiskRejections'>
   /** Whether clients have used up their share of the descriptors, so that new ones are rejected. */
   isRejectingClients(): boolean
-  /** The address that has the most connections. */
-  topClient(): string
 }
 
 export class Shortages {
+  /** By directory. A directory that cannot be measured is absent. */
+  readonly spaces = new Map<string, DiskSpace>()
   readonly #deps: ShortagesDeps
-  readonly #spaces = new Map<string, DiskSpace>()
   /** Directories with a measurement in flight, so that a hung disk occupies only one thread. */
   readonly #measuring = new Set<string>()
   #rejectedWrites = 0
@@ -48,7 +45,7 @@ export class Shortages {
     // The counter also includes some writes that failed for lack of file descriptors (EMFILE), so
     // rule that out before reporting a full disk.
     this.checkDescriptors()
-    if (!this.#isRecent(this.#noDescriptorAtMs)) this.#noSpaceAtMs = clock.monotonicMs()
+    if (!this.isOutOfFiles) this.#noSpaceAtMs = clock.monotonicMs()
   }
 
   /**
@@ -67,40 +64,20 @@ export class Shortages {
 
   /** The free space of the fullest disk, as of the last sample. */
   get freeBytes(): number | undefined {
-    const free = [...this.#spaces.values()].map((one) => one.writableBytes ?? one.freeBytes)
+    const free = [...this.spaces.values()].map((one) => one.writableBytes ?? one.freeBytes)
     return free.length === 0 ? undefined : Math.min(...free)
   }
 
-  *symptoms(): Generator<Symptom> {
-    const { nodeId, directories } = this.#deps
-    const isOutOfFiles = this.#isRecent(this.#noDescriptorAtMs)
-    if (isOutOfFiles || this.#isRecent(this.#rejectingAtMs)) {
-      yield {
-        kind: 'file-descriptors-exhausted',
-        resource: { node: nodeId },
-        graceMs: 0,
-        explain: () => ({
-          evidence: isOutOfFiles
-            ? 'Opening a file failed with EMFILE; new connections and segments fail too.'
-            : 'New connections are rejected because clients hold all descriptors that the logs ' +
-              `do not need. The client with the most is ${this.#deps.topClient() || 'gone'}.`,
-          action: 'Close surplus client connections, or raise the open file limit (LimitNOFILE).',
-        }),
-      }
-    }
-    let isAnyFull = false
-    for (const [directory, space] of this.#spaces) {
-      if (!isFull(space)) continue
-      const { freeBytes, sizeBytes } = space
-      isAnyFull = true
-      yield diskFull(directory, `Only ${freeBytes} of ${sizeBytes} bytes are free.`)
-    }
-    if (!isAnyFull && this.#isRecent(this.#noSpaceAtMs)) {
-      const evidence =
-        'Writes were rejected for lack of space, although the disk reports free space; check ' +
-        'quotas and inodes.'
-      yield diskFull(directories.join(','), evidence)
-    }
+  get isOutOfFiles(): boolean {
+    return this.#isRecent(this.#noDescriptorAtMs)
+  }
+
+  get hasRejectedClients(): boolean {
+    return this.#isRecent(this.#rejectingAtMs)
+  }
+
+  get hasRejectedWrites(): boolean {
+    return this.#isRecent(this.#noSpaceAtMs)
   }
 
   async #measure(directory: string): Promise<void> {
@@ -110,11 +87,11 @@ export class Shortages {
       const space = await this.#deps.disk.space(directory)
       // If this disk was full, it explains the rejected writes. Forget them, so that the finding
       // ends as soon as the disk has space again.
-      if (isFull(this.#spaces.get(directory))) this.#noSpaceAtMs = Number.NEGATIVE_INFINITY
-      this.#spaces.set(directory, space)
+      if (isFull(this.spaces.get(directory))) this.#noSpaceAtMs = Number.NEGATIVE_INFINITY
+      this.spaces.set(directory, space)
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
-      this.#spaces.delete(directory)
+      this.spaces.delete(directory)
     } finally {
       this.#measuring.delete(directory)
     }
@@ -125,18 +102,8 @@ export class Shortages {
   }
 }
 
-function isFull(space: DiskSpace | undefined): boolean {
+export function isFull(space: DiskSpace | undefined): boolean {
   if (space === undefined) return false
   const { sizeBytes, freeBytes, writableBytes = freeBytes } = space
   return writableBytes < Math.min(FULL_BELOW_BYTES, sizeBytes * FULL_BELOW_SHARE)
-}
-
-function diskFull(path: string, evidence: string): Symptom {
-  const action = 'Enlarge the disk, shorten retention or delete topics.'
-  return {
-    kind: 'disk-full',
-    resource: { path },
-    graceMs: 0,
-    explain: () => ({ evidence, action }),
-  }
 }

@@ -3,21 +3,16 @@
  * this node has no client requests, or has a partition that receives enough to be hot.
  */
 
-import { groupBy } from '../../../base/group-by.ts'
-import { durationText } from '../../../base/units.ts'
 import { ANONYMOUS } from '../../../kafka/client-permissions.ts'
 import type { NodeView } from '../../node-view.ts'
-import type { Finding } from '../findings/finding.ts'
-import { describeTopic, type Guarded } from '../findings/visibility.ts'
-import { hotPartitions, type Inflow, isBusy } from '../rules/hot-partition.ts'
-import { ofNode } from '../rules/node-state.ts'
-import { InflowSamples } from './inflows.ts'
+import type { Inflow } from './inflows.ts'
+import { InflowSamples, isBusy } from './inflows.ts'
 import { MINUTE_MS, SAMPLE_MS, Series } from './series.ts'
 
 /** No HTTP route leads to this service, so it applies no ACLs. */
 const SERVICE = 'client-traffic'
 const TIMEOUT_MS = 2000
-const QUIET_MS = MINUTE_MS
+export const QUIET_MS = MINUTE_MS
 const TOPICS_MAX = 1000
 /** A client that only bootstraps from a node sends none of these. */
 const LEADER_APIS = ['Produce', 'Fetch', 'ShareFetch', 'QueueJobs']
@@ -33,9 +28,13 @@ interface PeerTraffic {
   readonly inflows: readonly Inflow[]
 }
 
+export interface TrafficFacts {
+  /** The topics that this node leads, if it has had no client for `QUIET_MS`. */
+  readonly unvisited: ReadonlySet<string>
+  readonly nodes: readonly PeerTraffic[]
+}
+
 export class TrafficComparison {
-  /** The busy topics for which the rate of some partition is not known. */
-  undecidedTopics: readonly string[] = []
   readonly #node: NodeView
   readonly #inflows: InflowSamples
   readonly #consumedTopics: () => Iterable<string>
@@ -53,7 +52,7 @@ export class TrafficComparison {
     })
   }
 
-  async sample(atMs: number): Promise<Guarded<Finding>[]> {
+  async sample(atMs: number): Promise<TrafficFacts> {
     const { server, partitions } = this.#node
     this.#inflows.sample(partitions.all(), atMs)
     const countOf = (names: readonly string[]) =>
@@ -66,10 +65,10 @@ export class TrafficComparison {
     if (count !== this.#requests.count) this.#requests = { count, changedMs: atMs }
     this.#quietMs = atMs - this.#requests.changedMs
     const isQuiet = this.#quietMs >= QUIET_MS && this.#heartbeats.rate(atMs - QUIET_MS, atMs) === 0
-    const unused = isQuiet ? this.#inflows.ledTopics(QUIET_MS) : new Set<string>()
+    const unvisited = isQuiet ? this.#inflows.ledTopics(QUIET_MS) : new Set<string>()
     const busy = new Set([...this.#inflows.inflows()].filter(isBusy).map(({ topic }) => topic))
-    const all = unused.size + busy.size === 0 ? [] : await this.#askAll([...busy])
-    return [...this.#withoutClients(unused, all), ...this.#hotPartitions(all)]
+    const nodes = unvisited.size + busy.size === 0 ? [] : await this.#askAll([...busy])
+    return { unvisited, nodes }
   }
 
   #describe(topics: ReadonlySet<string>): PeerTraffic {
@@ -93,40 +92,5 @@ export class TrafficComparison {
         relay.call({ nodeId: id, user, service: SERVICE, body, timeoutMs: TIMEOUT_MS }),
       )
     return (await Promise.all(calls)).flatMap((one) => (one ? JSON.parse(one.toString()) : []))
-  }
-
-  /** A node that leads only unused topics is expected to have no clients. */
-  *#withoutClients(
-    led: ReadonlySet<string>,
-    all: readonly PeerTraffic[],
-  ): Generator<Guarded<Finding>> {
-    const topic = all.flatMap(({ usedTopics }) => usedTopics).find((one) => led.has(one))
-    if (topic === undefined || !all.some(({ hasClients }) => hasClients)) return
-    if (this.#node.health.isOutdated) return
-    const node = this.#node.settings.nodeId
-    yield {
-      ...ofNode('leader-without-clients', node),
-      title: `Clients may be unable to reach node ${node}`,
-      evidence:
-        `It has had no producer or consumer for over ${durationText(QUIET_MS)}, although it ` +
-        'leads partitions of a topic that is in use, and other nodes serve clients.',
-      action:
-        "Run `odradek cluster verify` on a client's machine. If it fails, run `odradek node " +
-        `drain\` on node ${node}, and check its advertised.listeners and the firewall.`,
-      details: [{ label: 'Topic', value: topic, needs: [describeTopic(topic)] }],
-    }
-  }
-
-  #hotPartitions(all: readonly PeerTraffic[]): Guarded<Finding>[] {
-    const { quorum, settings } = this.#node
-    const inflows = all.flatMap((one) => one.inflows)
-    const results = [...groupBy(inflows, ({ topic }) => topic)].map(([topic, some]) => {
-      const count = quorum.image.topics.get(topic)?.partitions.length ?? 0
-      return { topic, found: hotPartitions(some, count) }
-    })
-    this.undecidedTopics = results.flatMap(({ topic, found }) => (found === 'unknown' ? topic : []))
-    return results
-      .flatMap(({ found }) => (found === 'unknown' ? [] : found))
-      .filter(({ subject }) => subject.node === settings.nodeId)
   }
 }

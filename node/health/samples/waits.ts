@@ -84,3 +84,37 @@ export class Wait {
     this.#lastMs = atMs
   }
 }
+
+export interface Owner {
+  readonly memberId: string
+  readonly clientId: string
+  readonly clientHost: string
+}
+
+export interface WaitingPartition {
+  readonly partition: number
+  /** Without a commit, this is where the partition ended when it was assigned. */
+  readonly offset: number
+  readonly isCommitted: boolean
+  /** Excludes transaction markers, aborted records and everything past the last stable offset. */
+  readonly lag: number
+  /** How long an open transaction has held back the records that follow. */
+  readonly blockedMs: number
+  readonly wait: Wait
+  /** Undefined during a rebalance. */
+  readonly owner: Owner | undefined
+  /** Whether the owner is working through the backlog of any partition. */
+  readonly isOwnerBusy: boolean
+}
+
+/** What a group does with one topic. */
+export interface ReaderFacts {
+  readonly group: string
+  readonly topic: string
+  readonly isQueue: boolean
+  readonly hasMembers: boolean
+  readonly limitMs: number
+  /** Whether a backlog is acceptable as long as the group advances. */
+  readonly mayHaveBacklog: boolean
+  readonly partitions: readonly WaitingPartition[]
+}

@@ -161,7 +161,7 @@ groups:
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: 'Some partitions have no leader.'
+          summary: 'Some partitions have no leader.{{ with printf "group by (topic) (odradek_finding_seconds{kind=%q,cluster=%q,topic!=%q})" "offline-partitions" $labels.cluster "" | query | sortByLabel "topic" }} Their topics include {{ range $at, $one := . }}{{ if $at }}, {{ end }}{{ $one.Labels.topic }}{{ end }}.{{ end }}'
           description: 'Clients cannot produce to or consume from these partitions.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#offlinepartitions'
       - alert: MetadataStale
@@ -463,7 +463,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'A TLS certificate of {{ $labels.instance }} expires within two weeks.'
-          description: 'After it expires, clients and other nodes cannot connect to this node.'
+          description: 'After it expires, the clients and nodes that rely on it cannot connect. An unused CA of the truststore can be removed instead.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#certificateends'
 
   - name: odradek-service

@@ -2,9 +2,9 @@
 
 import { groupBy } from '../../../base/group-by.ts'
 import type { MetadataImage } from '../../../kafka/metadata/image/image.ts'
-import { failedReplicaOf } from '../rules/availability.ts'
-import type { Finding } from './finding.ts'
-import { LISTED_PER_KIND_MAX } from './finding.ts'
+import type { Finding } from '../findings/finding.ts'
+import { LISTED_PER_KIND_MAX } from '../findings/finding.ts'
+import { failedReplicaOf } from './availability.ts'
 
 export interface CauseFacts {
   readonly image: MetadataImage
@@ -32,7 +32,8 @@ export function groupedByCause(findings: readonly Finding[], facts: CauseFacts):
     const severity = own.some((one) => one.severity === 'critical') ? 'critical' : cause.severity
     return [{ ...cause, severity, consequences }, ...own]
   })
-  const rest = effects.get(undefined) ?? []
+  // The list of one topic has the consequences of a failed node without the node.
+  const rest = others.filter(({ causeNode }) => !failed.includes(causeNode ?? -1))
   return [...rest.filter(isFailedLink), ...explained, ...rest.filter((one) => !isFailedLink(one))]
 }
 

@@ -1,17 +1,11 @@
-/**
- * The rule for a replica that keeps leaving its ISR. One failure that removes a node from many
- * ISRs is not flapping, and neither is a restart.
- */
+/** Remembers when each replica has left its ISR. */
 
 import type { MetadataDelta } from '../../../kafka/metadata/image/apply.ts'
 import { type MetadataImage, topicById } from '../../../kafka/metadata/image/image.ts'
-import type { Finding } from '../findings/finding.ts'
-import type { Guarded } from '../findings/visibility.ts'
-import { MINUTE_MS } from '../samples/series.ts'
-import { ofNode } from './node-state.ts'
+import { MINUTE_MS } from './series.ts'
 
 const WINDOW_MS = 10 * MINUTE_MS
-const DEPARTURES_MIN = 4
+export const DEPARTURES_KEPT = 4
 
 export class IsrDepartures {
   /** The latest departures of each replica within one broker epoch. */
@@ -32,25 +26,23 @@ export class IsrDepartures {
         for (const node of old?.[index]?.isr ?? []) {
           if (isr.includes(node) || !replicas.includes(node)) continue
           const key = `${node} ${before.brokers.get(node)?.epoch} ${topicId} ${index}`
-          const timesMs = [...(this.#replicas.get(key)?.timesMs ?? []), atMs].slice(-DEPARTURES_MIN)
+          const timesMs = [...(this.#replicas.get(key)?.timesMs ?? []), atMs].slice(
+            -DEPARTURES_KEPT,
+          )
           this.#replicas.set(key, { node, timesMs })
         }
       }
     }
   }
 
-  findings(atMs: number): Guarded<Finding>[] {
+  /** Returns the nodes with a replica whose remembered departures are all recent. */
+  frequent(atMs: number): number[] {
     const nodes = new Set<number>()
     for (const [key, { node, timesMs }] of this.#replicas) {
       const { length } = timesMs.filter((ms) => atMs - ms < WINDOW_MS)
       if (length === 0) this.#replicas.delete(key)
-      else if (length === DEPARTURES_MIN) nodes.add(node)
+      else if (length === DEPARTURES_KEPT) nodes.add(node)
     }
-    return [...nodes].map((node) => ({
-      ...ofNode('isr-flapping', node),
-      title: `Replicas on node ${node} keep falling out of sync`,
-      evidence: `One of them has left its ISR at least ${DEPARTURES_MIN} times in 10 minutes.`,
-      action: `Check the disks, the CPU and the network of node ${node}.`,
-    }))
+    return [...nodes]
   }
 }

@@ -1,0 +1,68 @@
+/** The rules for jobs that fail, or that retention deletes. */
+
+import { counted, nameText } from '../../../base/units.ts'
+import { ofKind } from '../findings/catalogue.ts'
+import type { Finding } from '../findings/finding.ts'
+import type { Guarded } from '../findings/visibility.ts'
+import { describeTopic } from '../findings/visibility.ts'
+import type { QueueFacts } from '../samples/queues.ts'
+import type { RecentCount } from '../samples/recent-counts.ts'
+import { ofReader, unreadRecordsDeleted } from './unread-records.ts'
+
+export function* queueFindings(node: number, facts: QueueFacts): Generator<Guarded<Finding>> {
+  for (const { group, topic } of facts.blocked) yield deadLettersBlocked(group, topic)
+  for (const { topic, share } of facts.holds) if (share > 1 / 2) yield holdFilling(topic)
+  for (const one of [
+    ...facts.failed.map(jobsFailing),
+    ...facts.deleted.map(unreadRecordsDeleted),
+  ]) {
+    const evidence = `${one.evidence} This counts the partitions on node ${node}.`
+    yield { ...one, evidence, subject: { ...one.subject, node } }
+  }
+}
+
+/** Without a group, the topic is a dead-letter topic. */
+function jobsFailing({ group, topic, count }: RecentCount): Guarded<Finding> {
+  const failed = `${counted(count, 'job')} failed for good`
+  if (group !== undefined) {
+    return {
+      ...ofKind('jobs-failing'),
+      ...ofReader(group, topic),
+      title: `Queue ${nameText(group)} discards failed jobs of ${topic}`,
+      evidence: `${failed}, and the group has no dead-letter topic.`,
+      action: 'Fix the error that the workers log, and give them a dead-letter topic.',
+    }
+  }
+  return {
+    ...ofKind('jobs-failing'),
+    title: `Failed jobs are arriving in ${topic}`,
+    ...ofTopic(topic),
+    evidence: `${failed}.`,
+    action: 'Fix the error that the dead letters name, and then replay them.',
+  }
+}
+
+function ofTopic(topic: string) {
+  const needs = [describeTopic(topic)]
+  return { resource: topic, subject: { topic }, details: [], durationMs: 0, needs }
+}
+
+function holdFilling(topic: string): Guarded<Finding> {
+  return {
+    ...ofKind('retention-hold-filling'),
+    ...ofTopic(topic),
+    title: `Retention may soon delete unfinished jobs of ${topic}`,
+    evidence: 'In one of its partitions, they use over half of `queue.retention.hold.bytes`.',
+    action: 'Start the workers of the group that `odradek queue list` shows as behind.',
+  }
+}
+
+function deadLettersBlocked(group: string, topic: string): Guarded<Finding> {
+  return {
+    ...ofKind('dead-letters-blocked'),
+    ...ofReader(group, topic),
+    title: `Queue ${nameText(group)} cannot write the dead letters of ${topic}`,
+    evidence: 'The failed records are kept, but delivery stops once they fill the in-flight limit.',
+    action: 'Fix the dead-letter topic as the log event share.dead_letter_failed says.',
+  }
+}

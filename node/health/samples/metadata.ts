@@ -1,0 +1,102 @@
+/**
+ * Counts the partitions of a metadata image by their state. The gauges and the rules all read this
+ * one count, which is taken once for each image.
+ */
+
+import { isUnderReplicated, replicationFactorOf } from '../../../base/wire/replication-factor.ts'
+import type { Settings } from '../../../kafka/config/settings.ts'
+import type { MetadataImage, PartitionImage } from '../../../kafka/metadata/image/image.ts'
+import { leaderOf } from '../../../kafka/metadata/image/image.ts'
+import { ClusterRules } from '../../../kafka/metadata/partitions/cluster-rules.ts'
+import { requiredIsr } from '../../../kafka/metadata/partitions/partition-change.ts'
+import type { NodeView } from '../../node-view.ts'
+
+export interface NodeCounts {
+  replicas: number
+  /** The other counts are of the partitions that the node leads. */
+  leaders: number
+  underReplicated: number
+  underMinIsr: number
+  atMinIsr: number
+  reassigning: number
+}
+
+export interface TopicPartitionState {
+  readonly topic: string
+  readonly state: PartitionImage
+}
+
+/** A topic with a partition that needs every one of its replicas to accept writes. */
+export interface FragileTopic {
+  readonly name: string
+  readonly minIsr: number
+  readonly replicationFactor: number
+}
+
+export interface PartitionCounts {
+  readonly offline: TopicPartitionState[]
+  /** Excludes the offline partitions. */
+  readonly underReplicated: TopicPartitionState[]
+  readonly fragile: FragileTopic[]
+  /** The partitions that their preferred replica does not lead. */
+  notPreferred: number
+  readonly own: NodeCounts
+}
+
+const counted = new WeakMap<Settings, { image: MetadataImage; counts: PartitionCounts }>()
+
+/** `settings` are those of the node, which `own` describes. */
+export function partitionCountsOf(image: MetadataImage, settings: Settings): PartitionCounts {
+  if (counted.get(settings)?.image !== image) {
+    counted.set(settings, { image, counts: countPartitions(image, settings) })
+  }
+  return counted.get(settings)!.counts
+}
+
+function countPartitions(image: MetadataImage, settings: Settings): PartitionCounts {
+  const own = {
+    replicas: 0,
+    leaders: 0,
+    underReplicated: 0,
+    underMinIsr: 0,
+    atMinIsr: 0,
+    reassigning: 0,
+  }
+  const counts: PartitionCounts = {
+    offline: [],
+    underReplicated: [],
+    fragile: [],
+    notPreferred: 0,
+    own,
+  }
+  const rules = new ClusterRules(image, settings)
+  for (const { name: topic, partitions } of image.topics.values()) {
+    const minIsr = rules.of(topic).minInsyncReplicas
+    let replicationFactor = Infinity
+    for (const state of partitions) {
+      const leader = leaderOf(image, state)
+      replicationFactor = Math.min(replicationFactor, replicationFactorOf(state))
+      if (leader < 0) counts.offline.push({ topic, state })
+      else if (isUnderReplicated(state)) counts.underReplicated.push({ topic, state })
+      if (leader !== state.replicas[0]) counts.notPreferred++
+      if (state.replicas.includes(settings.nodeId)) own.replicas++
+      if (leader !== settings.nodeId) continue
+      const margin = state.isr.length - requiredIsr(minIsr, state)
+      own.leaders++
+      if (isUnderReplicated(state)) own.underReplicated++
+      if (margin < 0) own.underMinIsr++
+      if (margin === 0) own.atMinIsr++
+      if (state.addingReplicas.length + state.removingReplicas.length > 0) own.reassigning++
+    }
+    if (replicationFactor <= minIsr) counts.fragile.push({ name: topic, minIsr, replicationFactor })
+  }
+  return counts
+}
+
+/** Whether the process of a node responds, which it also does while it is fenced. */
+export function isRunning(
+  { settings, member }: Pick<NodeView, 'settings' | 'member'>,
+  id: number,
+): boolean {
+  return id === settings.nodeId || member.mesh.peers.isUp(id)
+}

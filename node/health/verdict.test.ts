@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict'
+import { CATALOGUE, type Kind, ofKind } from './findings/catalogue.ts'
+import { verdictOf } from './verdict.ts'
+
+describe('node/health/verdict', () => {
+  it('never calls a cluster healthy that has a critical finding', () => {
+    for (const finding of (Object.keys(CATALOGUE) as Kind[]).map(ofKind)) {
+      if (finding.severity !== 'critical') continue
+      assert.notEqual(verdictOf([finding]).status, 'healthy', finding.kind)
+    }
+  })
+
+  it('ignores applications, notes and findings that have ended', () => {
+    const ended = { kind: 'disk-filling', severity: 'info' } as const
+    const findings = [ofKind('stuck-consumer'), ofKind('uneven-placement'), ended]
+    assert.equal(verdictOf(findings).status, 'healthy')
+  })
+
+  it('judges a kind of a later release by its severity', () => {
+    const severities = ['critical', 'warning', 'info'] as const
+    assert.deepEqual(
+      severities.map((severity) => verdictOf([{ kind: 'later', severity }]).status),
+      ['degraded', 'warning', 'healthy'],
+    )
+  })
+})

@@ -1,0 +1,67 @@
+/**
+ * Decides whether the cluster is healthy. `odradek cluster health`, `odradek doctor`, the console
+ * and `/api/v1/health` all present the result of this one function.
+ */
+
+import type { Kind } from './findings/catalogue.ts'
+import { CATALOGUE, HANGING_TRANSACTION, ofKind } from './findings/catalogue.ts'
+import type { Finding } from './findings/finding.ts'
+import { FINDING_KINDS } from './findings/finding.ts'
+
+export type Judged = Pick<Finding, 'kind' | 'severity'> & { readonly risk?: string | undefined }
+
+export interface Verdict {
+  /** Only `degraded` makes `odradek cluster health` fail. */
+  readonly status: 'healthy' | 'warning' | 'degraded'
+  /** Completes the sentence "The cluster is". */
+  readonly summary: string
+}
+
+/** The lack of a controller counts immediately, before the nodes report it as a stall. */
+export const NO_CONTROLLER: Judged = ofKind('metadata-log-stalled')
+
+const FAILURES: readonly string[] = [
+  ...FINDING_KINDS,
+  HANGING_TRANSACTION,
+  'node-down',
+  'node-unreachable',
+  'offline-partitions',
+  'under-replicated-partitions',
+]
+
+/** These concern one application or client, and say nothing about the cluster. */
+const OF_APPLICATIONS: readonly string[] = [
+  'tls-handshakes-failing',
+  'requests-rejected',
+  'unread-records-deleted',
+  'transaction-open-for-long',
+  'dead-letters-blocked',
+  'jobs-failing',
+  'stuck-consumer',
+  'rebalance-storm',
+  'retention-hold-filling',
+  'consumer-stale',
+  'hot-partition',
+] satisfies Kind[]
+
+export const isClusterWarning = ({ kind, severity }: Judged): boolean =>
+  severity !== 'info' && !OF_APPLICATIONS.includes(kind)
+
+/** The first that matches a finding qualifies a cluster that works. */
+const CAVEATS: readonly (readonly [matches: (finding: Judged) => boolean, text: string])[] = [
+  [({ kind }) => kind === 'records-missing', 'records may be missing'],
+  [({ kind }) => kind === 'single-point-of-failure', 'cannot survive the failure of a node'],
+  [({ risk }) => risk === 'records', 'topics with one replica can lose records'],
+  [({ kind }) => kind === 'too-few-replicas', 'some topics cannot survive the failure of a node'],
+  [isClusterWarning, 'has warnings'],
+]
+
+export function verdictOf(findings: readonly Judged[]): Verdict {
+  // A kind of a later release is judged by its severity.
+  const isFailure = ({ kind, severity }: Judged) =>
+    FAILURES.includes(kind) || (severity === 'critical' && !(kind in CATALOGUE))
+  if (findings.some(isFailure)) return { status: 'degraded', summary: 'degraded' }
+  const caveat = CAVEATS.find(([matches]) => findings.some(matches))?.[1]
+  if (caveat === undefined) return { status: 'healthy', summary: 'healthy' }
+  return { status: 'warning', summary: `working, but ${caveat}` }
+}
