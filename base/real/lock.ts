@@ -51,13 +51,7 @@ interface Holder {
   readonly nonce: string
 }
 
-export interface LockHolder {
-  readonly pid: number
-  /** False if the start time is unknown. The PID may then belong to an unrelated process. */
-  readonly isVerified: boolean
-}
-
-/** Asking the system for it can take half a second. */
+/** The start time of this process, for which PowerShell takes almost half a second. */
 let ownStart: string | undefined
 
 /**
@@ -185,8 +179,8 @@ function removeIfHeldBy(path: string, nonce: string): void {
   if ((holder === CORRUPT ? CORRUPT : holder.nonce) === nonce) unlinkSync(path)
 }
 
-/** Returns the live process that holds the lock. Throws node:fs errors. */
-export function holderOf(path: string): LockHolder | undefined {
+/** Returns the live holder. Its PID is safe to signal only if its identity is verified. */
+export function holderOf(path: string): { pid: number; isVerified: boolean } | undefined {
   const [holder] = liveHolders(path)
   if (holder === undefined) return undefined
   return { pid: holder.pid, isVerified: holder.started !== '' && startOf(holder.pid) !== '' }
@@ -263,11 +257,8 @@ function isAlive(holder: Holder): boolean {
   }
   if (holder.started === '') return true
   const started = startOf(holder.pid)
-  if (isSameStart(holder.started, started)) return true
-  if (process.platform === 'linux') return false
-  if (started === '') return true // `ps` or PowerShell is missing, or has timed out.
-  // Release 0.1.0 recorded the start time in the local time zone.
-  return isSameStart(holder.started, startBySystem(holder.pid, process.platform, 'local'))
+  // Without /proc, '' means that `ps` or PowerShell is missing or has timed out.
+  return isSameStart(holder.started, started) || (started === '' && process.platform !== 'linux')
 }
 
 /**
@@ -291,24 +282,16 @@ function startOf(pid: number): string {
 }
 
 /** Gets the start time without /proc. The result is independent of the time zone and locale. */
-export function startBySystem(
-  pid: number,
-  platform: NodeJS.Platform,
-  zone: 'UTC' | 'local' = 'UTC',
-): string {
-  const isLocal = zone === 'local'
-  const ticks = isLocal ? 'Ticks' : 'ToFileTimeUtc()'
-  const text =
-    platform === 'win32'
-      ? ask('powershell', ['-NoProfile', '-Command', `(Get-Process -Id ${pid}).StartTime.${ticks}`])
-      : ask('ps', ['-o', 'lstart=', '-p', String(pid)], isLocal ? {} : { LC_ALL: 'C', TZ: 'UTC' })
-  return text === '' ? '' : `/${text.replaceAll('/', '-')}`
-}
-
-function ask(program: string, args: readonly string[], environment = {}): string {
-  const env = { ...process.env, ...environment }
+export function startBySystem(pid: number, platform: NodeJS.Platform): string {
+  const env = { ...process.env, LC_ALL: 'C', TZ: 'UTC' }
   const options = { encoding: 'utf8', timeout: COMMAND_TIMEOUT_MS, windowsHide: true, env } as const
-  return spawnSync(program, args, options).stdout?.trim() ?? ''
+  const script = `(Get-Process -Id ${pid}).StartTime.ToFileTimeUtc()`
+  const { stdout } =
+    platform === 'win32'
+      ? spawnSync('powershell', ['-NoProfile', '-Command', script], options)
+      : spawnSync('ps', ['-o', 'lstart=', '-p', String(pid)], options)
+  const text = stdout?.trim() ?? ''
+  return text === '' ? '' : `/${text.replaceAll('/', '-')}`
 }
 
 function startByProc(pid: number): string {

@@ -2,6 +2,7 @@
 import { readdirSync, readlinkSync } from 'node:fs'
 import { TakenPortError } from '../../base/address.ts'
 import { LockedDirectoryError, UserError } from '../../base/errors.ts'
+import { holderOf } from '../../base/real/lock.ts'
 import { systemText } from '../commands/support/doctor-checks.ts'
 
 const LISTENING = '0A'
@@ -9,19 +10,11 @@ const LISTENING = '0A'
 /** Adds the owner of the port or directory to an "in use" error, if the owner is a node. */
 export function withOwner(error: unknown): unknown {
   if (!(error instanceof UserError)) return error
-  const directory = error instanceof LockedDirectoryError ? error.path : undefined
-  const owner =
-    error instanceof TakenPortError
-      ? nodeAt(error.port)
-      : directory && nodeOf(holderOf(`${directory}/.lock`))
+  let owner: string | undefined
+  if (error instanceof TakenPortError) owner = nodeAt(error.port)
+  if (error instanceof LockedDirectoryError) owner = nodeOf(holderOf(`${error.path}/.lock`)?.pid)
   if (owner === undefined) return error
   return new UserError(`${error.message}. ${owner}`, error.exitCode, { cause: error })
-}
-
-/** Returns the process ID recorded in a lock file. */
-function holderOf(path: string): string | undefined {
-  const [, processId] = /"pid":(\d+)/.exec(systemText(path) ?? '') ?? []
-  return processId
 }
 
 /** Describes the node listening on a port. Returns undefined if this user can see none. */
@@ -29,7 +22,7 @@ export function nodeAt(port: number): string | undefined {
   return nodeOf(listenerOf(port))
 }
 
-function nodeOf(processId: string | undefined): string | undefined {
+function nodeOf(processId: number | string | undefined): string | undefined {
   if (processId === undefined) return undefined
   const words = (systemText(`/proc/${processId}/cmdline`) ?? '').split('\0')
   const at = words.indexOf('start')
