@@ -432,8 +432,7 @@ export class Partitions implements DataPort {
         if (this.#evidence.isAwaited(topic, image)) awaited.add(`${topic.name}-${image.index}`)
       }
     }
-    await this.#deps.store.missing.keep(awaited)
-    if (isAccepted) await this.#deps.store.forgetDropped()
+    await this.#deps.store.keepMissing(awaited)
     return isAccepted
   }
 

@@ -11,7 +11,7 @@ import { assert } from '../../base/assert.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { PartitionLog } from '../../storage/log/partition-log.ts'
 import { ignoreStorageError } from '../../storage/log/shortage.ts'
-import { checkLeader } from '../repair/donors.ts'
+import { checkLeader, donorsOf } from '../repair/donors.ts'
 import type { Replica, ReplicaDeps } from '../role.ts'
 import { Objection } from './objection.ts'
 
@@ -218,6 +218,10 @@ export class LogEnd {
     const isStill = () => {
       return epoch === owner.leaderEpoch && owner.state === 'following' && integrity.needsRefetch
     }
+    if (integrity.has('lost-start') && (await this.#isStartDeleted())) {
+      integrity.settle('lost-start')
+      return false
+    }
     const keptTo = isStill() ? this.#keptTo() : undefined
     if (keptTo === undefined) return false
     const leaderCopy = await checkLeader(
@@ -237,6 +241,13 @@ export class LogEnd {
     if (!(await this.#deps.onImpairment(owner, 'dropping')) || !isStill()) return false
     await this.#change(() => this.#drop(keptTo))
     return true
+  }
+
+  /** Whether the leader has no records before this log's start either. */
+  async #isStartDeleted(): Promise<boolean> {
+    const { leaderId, log } = this.#owner
+    const [leader] = donorsOf(this.#owner, this.#deps, [leaderId])
+    return (await leader?.read(log.logStartOffset - 1, log.logStartOffset))?.state === 'DELETED'
   }
 
   /**

@@ -68,7 +68,7 @@ export class TailRepair {
       })
     }
     if (logEndOffset < salvagedTo) {
-      logger.warn('Discarded intact batches after a torn write; no replica could fill the gap', {
+      logger.warn('Quarantined intact batches after a torn write; no replica could fill the gap', {
         event: 'replica.tail_dropped',
         topic,
         partition,

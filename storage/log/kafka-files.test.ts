@@ -36,7 +36,7 @@ async function openCopy(directory: string): Promise<{ log: PartitionLog; disk: S
     topic: directory.slice(0, -2),
     partition: 0,
     config: DEFAULT_LOG_CONFIG,
-    recoveryPoint: -1,
+    recoveryPoint: undefined,
     logStartOffset: 0,
     isCleanShutdown: false,
     deps: {

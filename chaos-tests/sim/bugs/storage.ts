@@ -3,6 +3,7 @@ import { always, type Bug, never, omit, replaceWith, rewrite, value } from '../m
 import { BACKUP, CORRUPTION, DISKS, FAILOVER, POWER, TIER, TOMBSTONES } from './detectors.ts'
 
 const JOURNAL = 'storage/log/journal/journal.test.js'
+const OPERATOR = 'storage/log/store/operator-acts.slow.test.js'
 const DEFERRED = 'storage/log/write/recent-batches.test.js'
 
 export const STORAGE_BUGS: readonly Bug[] = [
@@ -177,6 +178,27 @@ export const STORAGE_BUGS: readonly Bug[] = [
     file: 'storage/log/recovery/missing-segments.js',
     mutation: always,
     test: CORRUPTION,
+  },
+  {
+    id: 'outdated-start-is-loss',
+    name: 'an outdated log start offset is taken for the loss of the first segments',
+    file: 'storage/log/recovery/recovery.js',
+    mutation: value('logStartOffset'),
+    test: OPERATOR,
+  },
+  {
+    id: 'drop-unplaced-segments',
+    name: 'recovery deletes segments that it cannot place',
+    file: 'storage/log/recovery/recovery.js',
+    mutation: omit,
+    test: OPERATOR,
+  },
+  {
+    id: 'drop-unnamed-log',
+    name: 'a log without a topic ID is deleted although it has records',
+    file: 'storage/log/store/store.js',
+    mutation: value('() => false'),
+    test: OPERATOR,
   },
   {
     id: 'corruption-is-torn-write',

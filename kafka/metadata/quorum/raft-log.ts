@@ -138,7 +138,7 @@ export class RaftLog implements RaftStorage {
         partition: 0,
         config: METADATA_LOG_CONFIG,
         // This log is small and critical, so all of it is verified at each start.
-        recoveryPoint: -1,
+        recoveryPoint: undefined,
         durableOffset: quorumState.logEnd,
         logStartOffset: 0,
         isCleanShutdown: false,

@@ -167,6 +167,8 @@ export class CheckpointTable {
   readonly path: string
   /** False if the file was corrupt or unexpectedly missing. The table then starts empty. */
   readonly wasIntact: boolean
+  /** The file was corrupt or has been removed, so the absence of a row proves nothing. */
+  readonly wasLost: boolean
   readonly #disk: Disk
   readonly #offsets: Offsets
   #isChanged = false
@@ -187,6 +189,7 @@ export class CheckpointTable {
     const stored = readChecked(disk, path)
     const offsets = stored?.isIntact === true ? parseOffsets(stored.text) : undefined
     this.wasIntact = stored === undefined ? !isExpected : offsets !== undefined
+    this.wasLost = !this.wasIntact || (stored === undefined && disk.exists(path + SUM_SUFFIX))
     this.#offsets = offsets ?? new Map()
     this.#isChanged = !this.wasIntact
   }

@@ -39,7 +39,7 @@ describe('storage/log/journal/frames', () => {
         const changed = Buffer.from(file)
         replacement.copy(changed, at)
         const contents = new Contents()
-        contents.read(changed, salt)
+        contents.read(changed, salt.toString('hex'))
         const found = contents.entries.map(({ name }) => name)
         const expected = NAMES.filter((name) => found.includes(name) || !contents.mayHaveLost(name))
         assert.deepEqual(found, expected, `position ${at}`)
@@ -47,7 +47,7 @@ describe('storage/log/journal/frames', () => {
     }
     for (const end of positions.slice(0, 2 * NAMES.length)) {
       const contents = new Contents()
-      contents.read(file.subarray(0, end), salt)
+      contents.read(file.subarray(0, end), salt.toString('hex'))
       assert.ok(contents.mayHaveLost('c'))
     }
   })

@@ -169,9 +169,10 @@ export class Contents {
 
   /**
    * Adds the intact frames of a file, and returns the size of the part that is in use. Generations
-   * must be read in order.
+   * must be read in order. The default salt is that of the file's first sector.
    */
-  read(file: Buffer, salt: Buffer): number {
+  read(file: Buffer, hexSalt = file.toString('hex', 0, SALT_BYTES)): number {
+    const salt = Buffer.from(hexSalt, 'hex')
     let sequence = 0
     let end = 0
     let isLastUnreadable = false

@@ -20,9 +20,16 @@ export async function quarantineEntries(
   log: { readonly directory: string; readonly name: string },
   all: readonly Entry[],
 ): Promise<string | undefined> {
+  const folder = `${log.directory}/${log.name}`
+  // The entries that the log has may be only in the page cache.
+  for (const path of new Set(all.map((entry) => pathOf(folder, entry)))) {
+    if (!disk.exists(path)) continue
+    const file = disk.open(path, 'write')
+    await file.sync().finally(() => file.close())
+  }
   const starts = new Map<number, number>()
   const entries = all
-    .filter((entry) => !isStored(disk, `${log.directory}/${log.name}`, entry))
+    .filter((entry) => !isStored(disk, pathOf(folder, entry), entry))
     .map((entry) => {
       // Leave out the part of the segment that precedes its first entry.
       if (!starts.has(entry.baseOffset)) starts.set(entry.baseOffset, entry.position)
@@ -41,8 +48,11 @@ export async function quarantineEntries(
   return path
 }
 
-function isStored(disk: Disk, directory: string, { baseOffset, position, bytes }: Entry): boolean {
-  const path = `${directory}/${segmentName(baseOffset)}${LOG_SUFFIX}`
+function pathOf(folder: string, { baseOffset }: Entry): string {
+  return `${folder}/${segmentName(baseOffset)}${LOG_SUFFIX}`
+}
+
+function isStored(disk: Disk, path: string, { position, bytes }: Entry): boolean {
   if (!disk.exists(path)) return false
   const file = disk.open(path, 'read')
   try {

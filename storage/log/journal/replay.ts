@@ -18,6 +18,7 @@ import { type Manifest, readManifest } from './manifest.ts'
 
 /** Adjacent entries are written together, up to this size. */
 const WRITE_BYTES_MAX = 1_048_576
+const ANY_GENERATIONS = JOURNAL_FILES.map((_, number) => ({ number, salt: undefined }))
 
 /** The journal entries to replay into one log before it is opened. */
 export interface Replay {
@@ -74,18 +75,22 @@ export function readJournal(
   if (manifest === undefined) {
     const hasFiles = JOURNAL_FILES.some((name) => disk.exists(`${directory}/${name}`))
     if (hasFiles) problem = 'the manifest is missing or corrupt'
-  } else if (!isUsable) problem = 'a release without the journal has used the directory since'
+  } else if (!isUsable) problem = 'the manifest is outdated'
   const usedBytes = new Map<string, number>()
-  for (const { number, salt } of manifest?.generations ?? []) {
+  // Without a usable manifest, each file shows its own salt, and its entries become orphans.
+  for (const { number, salt } of isUsable ? manifest.generations : ANY_GENERATIONS) {
     const path = journalPath(directory, number)
     const file = read(path)
-    if (file === undefined) problem ??= 'a journal file is missing'
-    else usedBytes.set(path, contents.read(file, Buffer.from(salt, 'hex')))
+    if (file !== undefined) usedBytes.set(path, contents.read(file, salt))
+    else if (isUsable) problem ??= 'a journal file is missing'
   }
   // If no block of a file can be read, the device has failed, and the entries may be intact.
   if (unreadable !== undefined && (problem !== undefined || contents.isIncomplete)) {
     throw new StorageError('EIO', unreadable, 'read')
   }
+  // The files have nothing that the manifest lists, so it may be an outdated one.
+  if (isUsable && contents.isIncomplete && contents.entries.length === 0)
+    return readJournal(disk, directory, logs, { ...lastRun, wasClean: true })
   if (problem !== undefined) contents.isIncomplete = true
   const released = new Set(manifest?.released)
   const entries = new Map<string, Entry[]>(logs.map((name) => [name, []]))

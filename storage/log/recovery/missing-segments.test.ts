@@ -38,7 +38,7 @@ const FAULTS: Record<string, (fixture: LogFixture) => number> = {
     return 16
   },
 }
-const RECOVERY_POINTS = { later: 23, 'at its end': 19, lost: -1 }
+const RECOVERY_POINTS = { later: 23, 'at its end': 19, lost: undefined }
 
 describe('storage/log/recovery/missing-segments', () => {
   for (const isCompacted of [true, false]) {

@@ -6,32 +6,18 @@
 
 import type { Slices } from '../../../base/slices.ts'
 import type { Segment } from '../segment/segment.ts'
-import type { LogOptions, LogState } from '../state/log-state.ts'
+import type { LogState } from '../state/log-state.ts'
 
 /**
  * Loads the `.sums` file of each closed segment. Inserts a placeholder for each lost range, and
  * reports files that have become shorter.
  */
-export async function findMissingSegments(
-  state: LogState,
-  options: LogOptions,
-  slices: Slices,
-): Promise<void> {
-  const { first } = state
-  const found = state.segmentsFrom()
-  const { logStartOffset, recoveryPoint } = options
-  // Check that the first records were really lost, because retention on a full disk may delete
-  // segments without saving the new log start offset.
-  const hadFront = state.integrity.has('lost-start') && state.epochs.at(logStartOffset) >= 0
-  if (hadFront && first.baseOffset > logStartOffset && first.baseOffset <= recoveryPoint) {
-    state.replaceSegments([first], placeholder(state, logStartOffset, first.baseOffset), first)
-    state.offsets.recoverStart(logStartOffset)
-    state.integrity.settle('lost-start')
-  }
-  for (const segment of found) {
+export async function findMissingSegments(state: LogState, slices: Slices): Promise<void> {
+  for (const segment of state.segmentsFrom()) {
     if (slices.isOver()) await slices.rest()
     // After the recovery point, a power loss explains missing data.
-    if (segment.state === 'active' || segment.nextOffset > recoveryPoint) continue
+    if (segment.state !== 'sealed' || segment.nextOffset > state.offsets.savedRecoveryPoint)
+      continue
     const sums = segment.indexes.storedSums()
     if (sums === undefined) {
       if (state.mayHaveGaps) state.integrity.suspect(segment)

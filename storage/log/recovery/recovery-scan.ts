@@ -34,7 +34,7 @@ import {
 import { markStale } from '../state/stale-markers.ts'
 import { placeholder } from './missing-segments.ts'
 import { partOf, saveSalvage } from './salvage.ts'
-import { isTornWrite, isUnflaggedGap } from './torn-write.ts'
+import { isDurableGap, isTornWrite, isUnflaggedGap } from './torn-write.ts'
 
 interface TailStart {
   readonly segment: Segment
@@ -50,8 +50,8 @@ export async function recoverTail(
   options: LogOptions,
   listing: Listing,
 ): Promise<number> {
-  const recoveryPoint = Math.max(0, options.recoveryPoint)
-  const isKnown = options.recoveryPoint >= 0
+  const recoveryPoint = state.offsets.savedRecoveryPoint
+  const isKnown = options.recoveryPoint !== undefined
   state.active.nextOffset = Number.MAX_SAFE_INTEGER
   const start = await findStart(state, recoveryPoint)
   for (let { next } = start.segment; next !== undefined; next = next.next) {
@@ -246,12 +246,22 @@ class Tail {
     this.#expected = offset
     this.#modifiedMs = segment.modifiedMs()
     const isLast = segment.next === undefined
+    // A durable closed segment had a `.sums` file, which may have allowed gaps.
+    const isDurable = !isLast && segment.nextOffset <= this.#options.tornFrom
+    segment.hasGaps ||= isDurable && this.#state.mayHaveGaps && !segment.indexes.storedSums()
     let from = { position, offset, epoch, allowsGaps: segment.hasGaps }
     for (;;) {
       const end = await scanSegment(segment, from, this.#visit)
       this.#state.deps.probe.recoveredBytes += end.position - from.position
       if (!end.isCorrupt) return end
-      const isTorn = await this.#isTorn(segment, end, from.position === position)
+      // The checks for a lost flag read the rest of the segment, so they are not repeated.
+      const mayLackFlag = from.position === position && this.#state.mayHaveGaps && !segment.hasGaps
+      if (mayLackFlag && (await isDurableGap(segment, end, this.#options.recoveryPoint))) {
+        segment.hasGaps = true
+        from = { ...end, allowsGaps: true }
+        continue
+      }
+      const isTorn = await this.#isTorn(segment, end, mayLackFlag)
       const next = isTorn ? undefined : resync(segment, end.position + 1, end.offset)
       if (next === undefined && (isTorn || (isLast && !this.#options.isKnown))) {
         await this.#truncate(segment, end.position, end.offset)
@@ -271,10 +281,8 @@ class Tail {
     }
   }
 
-  async #isTorn(segment: Segment, end: ScanEnd, isFirstStop: boolean): Promise<boolean> {
+  async #isTorn(segment: Segment, end: ScanEnd, mayLackFlag: boolean): Promise<boolean> {
     if (end.offset < this.#options.tornFrom) return false
-    // This check reads the rest of the segment, so repeating it would take quadratic time.
-    const mayLackFlag = isFirstStop && this.#state.mayHaveGaps && !segment.hasGaps
     if (mayLackFlag && (await isUnflaggedGap(segment, end))) return true
     // A log without checkpoints is not a replica and cannot be repaired, so always truncate it.
     return this.#state.shared.checkpoints === undefined || isTornWrite(segment, end)

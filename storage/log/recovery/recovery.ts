@@ -3,7 +3,8 @@
  * recovery point.
  *
  * Invariants: nothing below the recovery point is truncated. Past it, the log is truncated at the
- * first torn write. Once the log is open, all of it is durable.
+ * first torn write. A valid batch that leaves the log goes to the salvage file or the quarantine,
+ * because the checkpoints may be outdated. Once the log is open, all of it is durable.
  */
 
 import { parentOf } from '../../../base/directories.ts'
@@ -30,12 +31,13 @@ import {
 } from '../state/segment-files.ts'
 import { TOMBSTONES_FROM } from '../state/tombstones.ts'
 import { examine } from '../state/verification.ts'
+import { moveToQuarantine } from '../write/quarantine.ts'
 import { finishSwaps } from '../write/replacement.ts'
 import { adoptEpoch, nextBatch } from './gap-epochs.ts'
-import { findMissingSegments } from './missing-segments.ts'
+import { findMissingSegments, placeholder } from './missing-segments.ts'
 import type { Listing } from './recovery-scan.ts'
 import { recoverTail } from './recovery-scan.ts'
-import { loadSalvage, saveSalvage } from './salvage.ts'
+import { loadSalvage } from './salvage.ts'
 
 const NAME = /^(\d{20})\.(log|snapshot|index|timeindex|txnindex|sums|stale)$/
 
@@ -70,15 +72,15 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   for (const name of listing.orphans) await removeIfThere(state, `${state.directory}/${name}`)
   if (state.names.isDirty) await state.names.sync()
   await createSegments(state, listing, options, slices)
-  await dropNeverSynced(state, options)
   loadEpochs(state)
+  await checkFirstSegment(state, options)
   const savedEpoch = state.epochs.latest
   const lastSavedStart = state.epochs.entries.at(-1)?.startOffset ?? 0
-  let savedTo = options.recoveryPoint >= 0 ? options.recoveryPoint : lastSavedStart
+  let savedTo = options.recoveryPoint ?? lastSavedStart
   const savedStarts = startsOf(state.epochs.entries, savedTo)
-  await findMissingSegments(state, options, slices)
+  await findMissingSegments(state, slices)
   const isClean = options.isCleanShutdown && !hasFailedSync(state)
-  let endOffset = isClean ? await openClean(state, listing, options) : undefined
+  let endOffset = isClean ? await openClean(state, listing) : undefined
   if (endOffset === undefined) {
     const startedMs = clock.monotonicMs()
     try {
@@ -101,13 +103,18 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
     // The next recovery must not adopt the epoch of dropped records, whose offsets may be a gap.
     if (start.epoch > state.epochs.latest) state.epochs.requireSave()
   }
-  const isLost = savedEpoch < 0 && options.recoveryPoint > state.offsets.start
-  const isOutdated = isLost || epochBefore(state, options.recoveryPoint) > savedEpoch
+  const { savedRecoveryPoint, savedStart } = state.offsets
+  const isLost = savedEpoch < 0 && savedRecoveryPoint > state.offsets.start
+  const isOutdated =
+    isLost || epochBefore(state, isClean ? endOffset : savedRecoveryPoint) > savedEpoch
   if (isOutdated || !areEpochsIntact(state)) {
     await rederiveEpochs(state, savedEpoch >= 0 && !isOutdated)
     savedTo = 0
   }
   state.epochs.truncateFromStart(state.offsets.start)
+  // The next startup must not conclude from the epochs that retention deleted the lost records.
+  if (state.integrity.has('lost-start'))
+    state.epochs.insert(state.epochs.entries[0]?.epoch ?? -1, savedStart)
   for (const range of state.epochs.hidden) state.integrity.suspectRange(range)
   for (const segment of state.integrity.damagedSegments) await examine(state, segment)
   hideEpochsOfHoles(state, savedTo)
@@ -210,51 +217,56 @@ async function createSegments(
     segment.previous.become('sealed')
   }
   if (state.segmentCount === 0) {
-    state.replaceSegments([], state.emptySegment(Math.max(0, options.logStartOffset)))
+    state.replaceSegments([], state.emptySegment(state.offsets.savedStart))
     if (state.first.baseOffset > 0) makeFile(state, state.first)
   }
-  const { baseOffset } = state.first
-  state.offsets.recoverStart(Math.max(options.logStartOffset, baseOffset))
-  // Compaction keeps the first segment even if it becomes empty, so a missing one was lost.
-  const isLost = options.areStartsKept === true && baseOffset > options.logStartOffset
-  if (isLost) state.integrity.report({ kind: 'lost-start' })
+  state.offsets.recoverStart(Math.max(state.offsets.savedStart, state.first.baseOffset))
 }
 
 /**
- * Drops all segments if the first one starts after the log start offset and the recovery point
- * shows that nothing in the log was durable. Retention never deletes past the recovery point, so
- * the earlier segments must have been unsynced and lost in a power loss. Does nothing for a log
- * without checkpoints.
+ * Handles a first segment that begins after the log start offset. Compaction keeps the first
+ * segment even if it becomes empty, so either records are lost or the checkpoint is outdated.
  */
-async function dropNeverSynced(state: LogState, options: LogOptions): Promise<void> {
-  const first = state.first
-  const least = options.logStartOffset
-  if (state.shared.checkpoints === undefined || options.recoveryPoint < 0) return
-  if (options.recoveryPoint > least || first.baseOffset <= least) return
-  state.deps.logger.info('Dropped segments whose predecessors did not survive a crash', {
-    event: 'log.unsynced_segments_dropped',
-    ...state.fields(),
-    baseOffset: first.baseOffset,
-  })
-  state.active.nextOffset = Number.MAX_SAFE_INTEGER
+async function checkFirstSegment(state: LogState, options: LogOptions): Promise<void> {
+  const { first, epochs, integrity } = state
+  const { logStartOffset, recoveryPoint } = options
+  if (state.shared.checkpoints === undefined || logStartOffset === undefined) return
+  // The epochs begin at the log start offset too, and their file moves with the segments.
+  // Mutation test: outdated-start-is-loss
+  const startOffset = Math.max(logStartOffset, epochs.entries[0]?.startOffset ?? 0)
+  if (first.baseOffset <= startOffset) return
+  const wasDurable = first.baseOffset <= state.offsets.savedRecoveryPoint
+  if (wasDurable && epochs.latest >= 0) {
+    state.replaceSegments([first], placeholder(state, startOffset, first.baseOffset), first)
+    state.offsets.recoverStart(startOffset)
+    return
+  }
+  integrity.report({ kind: 'lost-start' })
+  // Retention never deletes past the recovery point. These segments have outlasted unsynced ones in
+  // a power loss, or a crash has interrupted the truncation of the whole log.
+  const isUnsynced = recoveryPoint !== undefined && recoveryPoint <= logStartOffset
+  if (isUnsynced && !options.isCleanShutdown) await restartEmpty(state, logStartOffset)
+}
+
+/** Quarantines all segments, and starts the log with an empty one at `offset`. */
+async function restartEmpty(state: LogState, offset: number): Promise<void> {
   await state.finishReplay()
   const old = state.segmentsFrom()
-  const sources = old.map((segment) => ({ segment, position: 0 }))
-  await saveSalvage(state, sources, least)
-  for (const segment of old.toReversed()) await removeSegment(state, segment)
+  for (const segment of old) segment.become('gone')
+  // The newest goes first, so that recovery comes to the same conclusion after another crash.
+  const stored = old.toReversed().filter(({ isEmpty }) => !isEmpty)
+  // Mutation test: drop-unplaced-segments
+  await moveToQuarantine(state, stored)
+  for (const segment of old) await removeSegment(state, segment)
+  const fresh = state.emptySegment(offset)
+  if (offset > 0) makeFile(state, fresh)
   await state.names.sync()
-  const fresh = state.emptySegment(least)
-  if (least > 0) makeFile(state, fresh)
   state.replaceSegments(old, fresh)
-  state.offsets.recoverStart(least)
+  state.offsets.reset(offset, offset)
 }
 
 /** Loads the files of a clean shutdown. Returns the log end offset, if they are sufficient. */
-async function openClean(
-  state: LogState,
-  listing: Listing,
-  options: LogOptions,
-): Promise<number | undefined> {
+async function openClean(state: LogState, listing: Listing): Promise<number | undefined> {
   const { active } = state
   const { clock, disk } = state.deps
   let endOffset = active.baseOffset
@@ -272,7 +284,7 @@ async function openClean(
     endOffset = sums.nextOffset
   }
 
-  if (endOffset < Math.max(options.recoveryPoint, active.baseOffset)) return undefined
+  if (endOffset < Math.max(state.offsets.savedRecoveryPoint, active.baseOffset)) return undefined
   active.nextOffset = endOffset
   const newest = listing.snapshots.at(-1)
   const isKnown = newest === endOffset && (await loadSnapshot(state, newest))
@@ -363,17 +375,9 @@ async function restartAtLogStart(state: LogState): Promise<void> {
     logStartOffset: state.offsets.start,
     logEndOffset: state.offsets.end,
   })
-  await state.finishReplay()
-  const old = state.segmentsFrom()
-  const fresh = state.emptySegment(state.offsets.start)
-  makeFile(state, fresh)
-  await state.names.sync()
-  for (const segment of old) await removeSegment(state, segment)
-  await state.names.sync()
-  state.replaceSegments(old, fresh)
+  await restartEmpty(state, state.offsets.start)
   state.producers.clear()
   state.epochs.clear()
-  state.offsets.reset(fresh.baseOffset, fresh.baseOffset)
 }
 
 /** Rebuilds the indexes of closed segments without a `.sums` file (from Kafka, or a crash). */

@@ -4,7 +4,8 @@
  * A zeroed sector or a lost file after the recovery point looks exactly like a torn write, so
  * recovery truncates the log there. The later batches may nevertheless be the last copies of
  * acknowledged records. They are kept until the replica has asked the others for the missing range
- * (see replication/repair/tail-repair.ts), and other replicas can read them meanwhile.
+ * (see replication/repair/tail-repair.ts), and other replicas can read them meanwhile. If they
+ * cannot be appended again, they are quarantined.
  *
  * Invariants: the file is durable before the log is truncated, and it is durably removed before the
  * log accepts any other records. The log and its salvage therefore never diverge.
@@ -18,6 +19,7 @@ import type { Segment } from '../segment/segment.ts'
 import { withRecoverySpace } from '../shortage.ts'
 import type { LogState } from '../state/log-state.ts'
 import { removeIfThere } from '../state/segment-files.ts'
+import { moveToQuarantine } from '../write/quarantine.ts'
 
 const SALVAGE_FILE = 'salvage'
 const PIECE_BYTES = 65_536
@@ -43,11 +45,17 @@ export async function saveSalvage(
   const { disk, logger } = state.deps
   const temporary = `${pathOf(state)}.tmp`
   try {
-    const copy = () => copyIntact(state, sources, offset, temporary)
-    if ((await withRecoverySpace(state.deps, copy)) > 0) {
+    const copy = (allowsGaps: boolean) =>
+      withRecoverySpace(state.deps, () => copyIntact(state, sources, offset, temporary, allowsGaps))
+    const salvagedBytes = await copy(false)
+    if (salvagedBytes > 0) {
       disk.rename(temporary, pathOf(state))
       await state.names.sync()
     }
+    // Nothing confirms the offsets of a batch after a gap, so it must not be appended again.
+    const hasGaps = state.mayHaveGaps || sources.some(({ segment }) => segment.hasGaps)
+    if (hasGaps && (await copy(true)) > salvagedBytes)
+      await moveToQuarantine(state, [{ path: temporary, baseOffset: offset }])
   } catch (error) {
     if (!isShortage(error)) throw error
     logger.warn('Failed to keep the batches that follow a torn write', {
@@ -55,8 +63,8 @@ export async function saveSalvage(
       ...state.fields(),
       error: error.message,
     })
-    await removeIfThere(state, temporary)
   }
+  await removeIfThere(state, temporary)
   const part = partOf(state, sources, offset)
   for (const { segment, position } of sources) segment.checkReadable(position, part)
 }
@@ -80,6 +88,7 @@ async function copyIntact(
   sources: readonly SalvageSource[],
   offset: number,
   path: string,
+  allowsGaps: boolean,
 ): Promise<number> {
   const target = state.shared.files.file(path, 'write')
   let nextOffset = offset
@@ -93,7 +102,8 @@ async function copyIntact(
   }
   try {
     for (const { segment, position } of sources) {
-      await scanIntact(segment, position, copy, Math.max(offset, segment.baseOffset))
+      const firstOffset = allowsGaps ? undefined : Math.max(offset, segment.baseOffset)
+      await scanIntact(segment, position, copy, firstOffset)
     }
     await scanSalvage(state, copy)
     if (sizeBytes === 0) return 0
@@ -149,10 +159,17 @@ export function readSalvage(state: LogState, { position, sizeBytes }: SalvagedPi
   }
 }
 
-/** Durably deletes the salvage file. Rejects with StorageError. */
+/**
+ * Durably removes the salvage file, or quarantines it if the log lacks some of its batches. Rejects
+ * with StorageError.
+ */
 export async function discardSalvage(state: LogState): Promise<void> {
+  const pieces = state.integrity.find('salvage')?.pieces ?? []
+  const path = pathOf(state)
+  if (pieces.some(({ toOffset }) => toOffset > state.offsets.end) && state.deps.disk.exists(path))
+    await moveToQuarantine(state, [{ path, baseOffset: pieces[0]!.fromOffset }])
   state.integrity.settle('salvage')
-  await removeIfThere(state, pathOf(state))
+  await removeIfThere(state, path)
   await state.names.sync()
 }
 

@@ -55,6 +55,22 @@ export async function isUnflaggedGap(segment: Segment, end: ScanEnd): Promise<bo
   return (next === undefined || next.baseOffset >= stop.offset) && isTornWrite(segment, stop)
 }
 
+/** Whether a scan stopped at a real gap, because a later batch ends at the recovery point. */
+export async function isDurableGap(
+  segment: Segment,
+  end: ScanEnd,
+  point: number,
+): Promise<boolean> {
+  if (end.offset >= point) return false
+  const start = { ...end, allowsGaps: true }
+  const stop = await scanSegment(
+    segment,
+    start,
+    (_buffer, _at, _end, _position, _base, last) => last + 1 >= point,
+  )
+  return stop.offset === point
+}
+
 function hasUnreadableBlock(segment: Segment, position: number, length: number): boolean {
   if (segment.unreadableTo <= position) return false
   let isUnreadable = false

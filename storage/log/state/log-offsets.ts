@@ -20,7 +20,7 @@ export class LogOffsets {
 
   constructor(savedStart = 0, savedRecoveryPoint = 0) {
     this.savedStart = savedStart
-    this.savedRecoveryPoint = Math.max(0, savedRecoveryPoint)
+    this.savedRecoveryPoint = savedRecoveryPoint
   }
 
   recoverStart(offset: number): void {

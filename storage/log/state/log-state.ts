@@ -53,17 +53,13 @@ export interface LogOptions {
   readonly topic: string
   readonly partition: number
   readonly config: LogConfig
-  /** The offset below which everything was durable, or -1 if it is unknown. */
-  readonly recoveryPoint: number
-  readonly logStartOffset: number
+  /** The offset below which everything was durable, or undefined if it is unknown. */
+  readonly recoveryPoint: number | undefined
+  /** If this is unknown, the log starts at its first segment. */
+  readonly logStartOffset: number | undefined
   readonly isCleanShutdown: boolean
   /** The offset in the cleaner checkpoint, or 0 if the log was never compacted. */
   readonly compactedTo?: number
-  /**
-   * True if earlier runs made `logStartOffset` durable before they deleted segments. A missing
-   * first segment then means data loss, and not retention.
-   */
-  readonly areStartsKept?: boolean
   /**
    * The log is never compacted, so an offset gap is corruption whatever its auxiliary files say.
    */

@@ -93,7 +93,7 @@ class Replicas {
     }
     this.steps.push(isClean ? 'stop' : 'kill')
     for (let i = 0; i < faults; i++) this.#damage()
-    await follower.restart(isClean && follower.recoveryPoint >= 0)
+    await follower.restart(isClean && follower.recoveryPoint !== undefined)
     this.#checkMarkers()
     await this.#catchUp()
   }
@@ -102,7 +102,7 @@ class Replicas {
     const [follower, random] = [this.#follower, this.#random]
     const { disk } = follower
     if (random.chance(0.1)) {
-      follower.recoveryPoint = -1
+      follower.recoveryPoint = undefined
       this.steps.push('lose the recovery point')
       return
     }

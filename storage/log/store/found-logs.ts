@@ -9,12 +9,12 @@
 
 import { assert } from '../../../base/assert.ts'
 import type { Disk } from '../../../base/disk.ts'
-import { isShortage } from '../../../base/errors.ts'
+import { isShortage, StorageError } from '../../../base/errors.ts'
 import { groupBy } from '../../../base/group-by.ts'
 import { LEADER_EPOCHS, readChecked, readTopicIdFile } from '../files/checkpoints.ts'
 import { removedStem } from '../files/names.ts'
 import { LeaderEpochs } from '../state/leader-epochs.ts'
-import type { LogDirectory } from './log-directory.ts'
+import { directoryOf, type LogDirectory, type StoreContext } from './log-directory.ts'
 import type { ListedLog } from './log-opener.ts'
 import { type LogLocation, nameOf, pathOf } from './log-paths.ts'
 
@@ -66,6 +66,25 @@ function endOf(disk: Disk, { parent, topic, partition }: ListedLog): number[] {
     last === undefined ? -1 : Number(last.slice(0, 20)),
     lastBytes,
   ]
+}
+
+/** Gives the logs that were moved by hand their checkpoint rows. Rejects with StorageError. */
+export async function followMoves(
+  { disk, directories }: Pick<StoreContext, 'disk' | 'directories'>,
+  listed: readonly LogLocation[],
+): Promise<void> {
+  const targets = new Set<LogDirectory>()
+  for (const log of listed) {
+    const [name, target] = [nameOf(log), directoryOf(directories, pathOf(log))]
+    if (target.wasSynced(name) !== false) continue
+    const source = directories.find((one) => one.wasSynced(name) === true)
+    if (source === undefined || disk.exists(`${source.path}/${name}`)) continue
+    // The rows may be those of an earlier log, if this one is newer than the last checkpoint.
+    if (!target.isClean && !disk.exists(`${pathOf(log)}/${LEADER_EPOCHS}`)) continue
+    target.copyRows(name, source)
+    targets.add(target)
+  }
+  for (const target of targets) await target.save().catch(ignoreShortage)
 }
 
 /**
@@ -125,32 +144,44 @@ export class MissingLogs {
       const isNamed = this.#directories.some((one) => one.recoveryPoints.get(name) !== undefined)
       if (!isNamed) first.recoveryPoints.set(name, 0)
     }
-    // Without missing logs there is nothing to record, and a full disk must not prevent a start.
+    // An empty file in the place of a lost one would claim that no log has durable records.
+    if (names.size === 0 && !first.recoveryPoints.wasIntact) return
     const saving = first.withFreedSpace(() => first.recoveryPoints.save())
-    await saving.catch((error: unknown) => {
-      if (names.size > 0 || !isShortage(error)) throw error
-    })
+    await (names.size > 0 ? saving : saving.catch(ignoreShortage))
   }
+}
+
+/** A full disk must not prevent a start. */
+export function ignoreShortage(error: unknown): void {
+  if (!isShortage(error)) throw error
 }
 
 /** Matches a file whose name was durable but whose content was not: it is empty or all zeros. */
 const NEVER_WRITTEN = /^\0*$/
 
-/**
- * Whether the log has neither a topic ID nor a checkpointed fsync. The topic ID becomes durable
- * with the first records, so such a log never had durable data. Without an ID, the log could also
- * belong to a deleted topic whose name has been reused.
- */
-export function isNeverSynced(disk: Disk, directory: LogDirectory, place: LogLocation): boolean {
-  const name = `${place.topic}-${place.partition}`
-  const path = `${directory.path}/${name}`
-  const id = readTopicIdFile(disk, path)
-  if (id !== undefined && !NEVER_WRITTEN.test(id)) return false
-  if (directory.wasSynced(name) !== false) return false
-  return !directory.isClean || bytesOfRecords(disk, path) === 0
+/** Whether a folder, of a log or in quarantine, has no topic ID. Throws StorageError. */
+export function lacksTopicId(disk: Disk, path: string): boolean {
+  return NEVER_WRITTEN.test(readTopicIdFile(disk, path) ?? '')
 }
 
-export function bytesOfRecords(disk: Disk, directory: string): number {
-  const files = disk.list(directory).filter(({ name }) => name.endsWith('.log'))
-  return files.reduce((sum, { name }) => sum + disk.sizeOf(`${directory}/${name}`), 0)
+/**
+ * Whether the log has neither a topic ID nor a checkpointed fsync. The topic ID becomes durable
+ * with the first records, so such a log never had durable data, unless the ID was lost. Without an
+ * ID, the log could also belong to a deleted topic whose name has been reused.
+ */
+export function isNeverSynced(disk: Disk, directory: LogDirectory, place: LogLocation): boolean {
+  const path = pathOf(place)
+  if (directory.wasSynced(nameOf(place)) !== false || !lacksTopicId(disk, path)) return false
+  return !directory.isClean || !mayHaveRecords(disk, path)
+}
+
+/** Whether a segment of the log has bytes, or cannot be examined. */
+export function mayHaveRecords(disk: Disk, path: string): boolean {
+  try {
+    const segments = disk.list(path).filter(({ name }) => name.endsWith('.log'))
+    return segments.some(({ name }) => disk.sizeOf(`${path}/${name}`) > 0)
+  } catch (error) {
+    if (!(error instanceof StorageError)) throw error
+    return true
+  }
 }

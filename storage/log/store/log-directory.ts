@@ -37,10 +37,6 @@ const LOCK = '.lock'
  */
 const RESERVE = { prefix: '.reserve-', pieces: 16 }
 
-/** Marks a directory whose log start offsets are saved before segments are deleted. */
-const STARTS_KEPT = 'log-starts-kept'
-const KEPT = Buffer.from('1\n')
-
 /** The dependencies that the parts of a store share. */
 export interface StoreContext {
   readonly disk: Disk
@@ -80,13 +76,9 @@ export class LogDirectory {
   readonly gate: FullDiskGate
   readonly journal: Journal
   readonly #names: SharedWork
-  readonly #startsKept: SharedWork
   readonly #disk: Disk
   readonly #lock: DiskLock
   readonly #reserve: Reserve
-
-  /** Every segment deletion here was preceded by a durable log start offset. */
-  areStartsKept: boolean
 
   private constructor(deps: DirectoryDeps, path: string, lock: DiskLock, isClean: boolean) {
     const { disk } = deps
@@ -96,15 +88,10 @@ export class LogDirectory {
     this.journal = new Journal(path, { ...deps, gate: this.gate }, deps.journal)
     this.#lock = lock
     this.#names = new SharedWork(() => disk.syncDirectory(path))
-    this.#startsKept = new SharedWork(async () => {
-      await this.withFreedSpace(() => disk.replaceFile(`${path}/${STARTS_KEPT}`, KEPT))
-      this.areStartsKept = true
-    })
     this.path = path
     this.isClean = isClean
     const time = readChecked(disk, `${path}/${EXPIRY_TIME}`)
     if (time?.isIntact) this.expiryTimeMs = Number(time.text)
-    this.areStartsKept = disk.exists(`${path}/${STARTS_KEPT}`)
     // On a full disk the lock file may be missing.
     this.ignoresCase = [LOCK, RECOVERY_POINTS].some((name) =>
       disk.exists(`${path}/${name.toUpperCase()}`),
@@ -161,9 +148,32 @@ export class LogDirectory {
     return this.#tables.filter(({ wasIntact }) => !wasIntact)
   }
 
-  /** The checkpointed recovery point of a log, or -1 if it is unknown. */
-  recoveryPointOf(name: string): number {
-    return this.recoveryPoints.wasIntact ? (this.recoveryPoints.get(name) ?? 0) : -1
+  /** The checkpointed recovery point of a log, or undefined if it is unknown. */
+  recoveryPointOf(name: string): number | undefined {
+    if (!this.recoveryPoints.wasIntact || this.#isFromElsewhere(name)) return undefined
+    // A log without a row was created after the last checkpoint.
+    const point = this.recoveryPoints.get(name) ?? 0
+    // Compaction stays below the recovery point, so one of the two checkpoints is outdated.
+    return point < (this.cleaned.get(name) ?? 0) ? undefined : point
+  }
+
+  /** The checkpointed log start offset of a log, or undefined if it is unknown. */
+  logStartOf(name: string): number | undefined {
+    const isUnknown = this.logStarts.wasLost || this.#isFromElsewhere(name)
+    return this.logStarts.get(name) ?? (isUnknown ? undefined : 0)
+  }
+
+  /** A clean shutdown lists every log that has records, so such a log was put here by hand. */
+  #isFromElsewhere(name: string): boolean {
+    return this.isClean && this.wasSynced(name) === false
+  }
+
+  /** Takes the rows of a log whose folder was moved here by hand. */
+  copyRows(name: string, source: LogDirectory): void {
+    for (const [i, table] of this.#tables.entries()) {
+      const offset = source.#tables[i]!.get(name)
+      if (offset !== undefined) table.set(name, offset)
+    }
   }
 
   /** Whether the log and its topic ID were ever fsynced, or undefined if that is unknown. */
@@ -193,7 +203,6 @@ export class LogDirectory {
     const forgotten = [...this.#forgotten]
     for (const table of this.#tables) await this.withFreedSpace(() => table.save())
     for (const name of forgotten) this.#forgotten.delete(name)
-    if (!this.areStartsKept) await this.#startsKept.request()
   }
 
   /** Resolves when no durable checkpoint of a log is above `offset`. */

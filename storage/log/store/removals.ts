@@ -18,6 +18,7 @@ import { foreignEvidenceIn } from './foreign-files.ts'
 import type { LogDirectory, StoreContext } from './log-directory.ts'
 
 export const REMOVED = /\.[0-9a-f]{32}-delete$/
+export const QUARANTINED = /\.[0-9a-f]{32}-stray$/
 
 /** Deleting an old log can take minutes. The next startup removes what a shutdown has left. */
 export const CLOSE_WITHIN_MS = 2000

@@ -458,7 +458,10 @@ describe('storage/log/store/store', () => {
       bench.store.get('zeroed', 0)!.integrity.has('truncated'),
       'after a crash before the report',
     )
-    await bench.complete(bench.store.forgetDropped())
+    // The checkpoints begin after the report.
+    bench.append('k', 'fetched again', bench.store.get('zeroed', 0))
+    await bench.complete(bench.store.get('zeroed', 0)!.sync())
+    await bench.complete(bench.store.checkpoint())
     await restart()
     assert.equal(bench.store.get('zeroed', 0)!.integrity.has('truncated'), false)
     await bench.complete(bench.store.close())

@@ -5,10 +5,12 @@
 
 import { assert } from '../../../base/assert.ts'
 import { isShortage, StorageError } from '../../../base/errors.ts'
+import { groupBy } from '../../../base/group-by.ts'
 import { allOf } from '../concurrency.ts'
 import type { LogConfig } from '../config.ts'
 import { PARTITION_METADATA, renderTopicId } from '../files/checkpoints.ts'
 import { FlushSchedule } from '../files/flush-schedule.ts'
+import { removedStem } from '../files/names.ts'
 import { LogShared, OPEN_FILES_MAX } from '../files/shared-resources.ts'
 import type { Doubt } from '../integrity/doubts.ts'
 import type { JournalOptions } from '../journal/journal.ts'
@@ -17,8 +19,16 @@ import { LogProbe } from '../probe.ts'
 import { withRecoverySpace } from '../shortage.ts'
 import { Checkpointer, type WatermarkOf } from './checkpointer.ts'
 import { DirectoryChoice, type Wish } from './directory-choice.ts'
-import { DroppedLogs } from './dropped-logs.ts'
-import { type CopyRank, isNeverSynced, MissingLogs, newestCopies } from './found-logs.ts'
+import {
+  type CopyRank,
+  followMoves,
+  ignoreShortage,
+  isNeverSynced,
+  lacksTopicId,
+  MissingLogs,
+  mayHaveRecords,
+  newestCopies,
+} from './found-logs.ts'
 import { FUTURE } from './future-log.ts'
 import { IdleProducers } from './idle-producers.ts'
 import { directoryOf, LogDirectory, type StoreContext } from './log-directory.ts'
@@ -28,7 +38,7 @@ import { type FailedLog, type ListedLog, LogOpener, type OpenAttempt } from './l
 import { nameOf, occupied, pathOf } from './log-paths.ts'
 import { LONG_AGO_MS, Maintenance, type MaintenanceOptions, type Upkeep } from './maintenance.ts'
 import { OpenLogs } from './open-logs.ts'
-import { CLOSE_WITHIN_MS, REMOVED, Removals } from './removals.ts'
+import { CLOSE_WITHIN_MS, QUARANTINED, REMOVED, Removals } from './removals.ts'
 
 export interface StoreDeps extends Omit<StoreContext, 'probe' | 'directories'> {
   maybe(name: string): boolean
@@ -77,7 +87,8 @@ export class LogStore {
   readonly #choice = new DirectoryChoice((name) => this.#logs.active(name)?.log.sizeBytes())
   readonly #opener: LogOpener
   readonly #listing: LogListing
-  readonly #dropped: DroppedLogs
+  /** The name stems of the logs that may lack records which startup has quarantined. */
+  readonly #cutStems = new Set<string>()
   /** Directories that a failed `create` left behind. */
   readonly #unfinished = new Set<string>()
   readonly #removals: Removals
@@ -121,7 +132,6 @@ export class LogStore {
     const opening = { ...deps, open: this.#openListed.bind(this), adopt: this.#adopt.bind(this) }
     this.#opener = new LogOpener(opening)
     this.#removals = new Removals({ ...deps, leave: (name, log) => this.#leave(name, log) })
-    this.#dropped = new DroppedLogs({ ...deps, removals: this.#removals })
     this.mover = new LogMover({
       ...opening,
       removals: this.#removals,
@@ -182,59 +192,72 @@ export class LogStore {
    * exists in two directories, `rank` helps to choose the newer copy.
    */
   async openLogs(configOf: (topic: string) => LogConfig, rank: CopyRank = () => []): Promise<void> {
-    const { disk } = this.#deps
+    const { disk, logger } = this.#deps
     const listed = await this.replayJournals()
-    const { newest, older } = newestCopies(disk, await this.#dropNeverSynced(listed), rank)
     const deleted = this.#removals.leftovers(REMOVED)
-    this.missing.scan(newest, new Set(deleted.map(({ stem }) => stem)))
+    const deletedStems = new Set(deleted.map(({ stem }) => stem))
+    const stemOf = (log: ListedLog) => removedStem(nameOf(log))
+    const synced = new Set(
+      listed.filter((log) => this.#parentOf(log).wasSynced(nameOf(log))).map(stemOf),
+    )
+    const undeleted = listed.filter((log) => !deletedStems.has(stemOf(log)))
+    await followMoves({ disk, directories: this.#directories }, undeleted)
+    const { newest, older } = newestCopies(disk, await this.#removeNeverSynced(listed), rank)
+    // Records without a topic ID come from a log that no checkpoint lists, or from its journal.
+    for (const { stem, path } of this.#removals.leftovers(QUARANTINED)) {
+      if (!synced.has(stem) && lacksTopicId(disk, path)) this.#cutStems.add(stem)
+    }
+    this.missing.scan(newest, deletedStems)
     for (const { parent, path } of [...deleted, ...this.#removals.leftovers(FUTURE)]) {
       this.#removals.removeLater(parent, path)
     }
-    await this.#quarantineCopies(older)
+    await Promise.all(older.map((copy) => this.#removeFound(copy, true)))
+    for (const [directory, { length: count }] of groupBy(older, ({ parent }) => parent)) {
+      const message = 'Found logs in two directories; quarantining the older copies as *-stray'
+      logger.warn(message, { event: 'log.duplicates_quarantined', directory, count })
+    }
     await this.#opener.openAll(newest, configOf)
     this.#areOpened = true
   }
 
-  /** Quarantines older copies of logs. A copy that cannot be renamed is left unopened. */
-  async #quarantineCopies(copies: readonly ListedLog[]): Promise<void> {
-    const { logger } = this.#deps
-    const counts = new Map<string, number>()
-    const quarantine = async (copy: ListedLog) => {
-      const name = nameOf(copy)
-      counts.set(copy.parent, (counts.get(copy.parent) ?? 0) + 1)
-      try {
-        await this.#removals.removeLog(name, undefined, {
-          keeps: true,
-          parent: this.#parentOf(copy),
-        })
-      } catch (error) {
-        if (!(error instanceof StorageError)) throw error
-        logger.error('Failed to quarantine an older copy of a log', {
-          event: 'log.quarantine_failed',
-          name,
-          error: error.message,
-        })
-      }
-    }
-    await Promise.all(copies.map(quarantine))
-    for (const [directory, count] of counts) {
-      const message = 'Found logs in two directories; quarantining the older copies as *-stray'
-      logger.warn(message, { event: 'log.duplicates_quarantined', directory, count })
-    }
-  }
-
   /** Removes never-synced logs, which their owner will recreate, and returns the others. */
-  async #dropNeverSynced(listed: readonly ListedLog[]): Promise<ListedLog[]> {
+  async #removeNeverSynced(listed: readonly ListedLog[]): Promise<ListedLog[]> {
+    const { disk, logger } = this.#deps
     const isNew = (log: ListedLog) =>
-      log.topicId === undefined && isNeverSynced(this.#deps.disk, this.#parentOf(log), log)
-    const dropped = new Set(listed.filter(isNew))
-    await this.#dropped.drop([...dropped])
-    return listed.filter((log) => !dropped.has(log))
+      log.topicId === undefined && isNeverSynced(disk, this.#parentOf(log), log)
+    const logs = new Set(listed.filter(isNew))
+    // Mutation test: drop-unnamed-log
+    const keeps = (log: ListedLog) => mayHaveRecords(disk, pathOf(log))
+    await Promise.all([...logs].map((log) => this.#removeFound(log, keeps(log))))
+    if (logs.size > 0) {
+      const message = 'Recreating new logs that have no topic ID; any records are quarantined'
+      logger.info(message, { event: 'log.unsynced_recreated', partitions: logs.size })
+    }
+    return listed.filter((log) => !logs.has(log))
   }
 
-  /** Call once the controller has accepted the report on the logs that startup recreated. */
-  forgetDropped(): Promise<void> {
-    return this.#dropped.forget()
+  /** Quarantines or deletes a log that was found at startup. If that fails, it is left unopened. */
+  async #removeFound(log: ListedLog, keeps: boolean): Promise<void> {
+    const name = nameOf(log)
+    try {
+      await this.#removals.removeLog(name, undefined, { keeps, parent: this.#parentOf(log) })
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      this.#deps.logger.error('Failed to quarantine a log that cannot be used', {
+        event: 'log.quarantine_failed',
+        name,
+        error: error.message,
+      })
+    }
+  }
+
+  /** Like `MissingLogs.keep`. Also checkpoints the logs whose recovery points were unknown. */
+  async keepMissing(names: ReadonlySet<string>): Promise<void> {
+    await this.missing.keep(names)
+    const hasUnknown = this.#logs.all().some(({ name, log, parent }) => {
+      return log.logEndOffset > 0 && parent.recoveryPointOf(name) === undefined
+    })
+    if (hasUnknown) await this.checkpoint().catch(ignoreShortage)
   }
 
   #parentOf(listed: ListedLog): LogDirectory {
@@ -256,9 +279,8 @@ export class LogStore {
       directory: path,
       config,
       recoveryPoint: directory.recoveryPointOf(name),
-      logStartOffset: directory.logStarts.get(name) ?? 0,
+      logStartOffset: directory.logStartOf(name),
       compactedTo: directory.cleaned.get(name) ?? 0,
-      areStartsKept: directory.areStartsKept && directory.logStarts.wasIntact,
       ...(directory.wasSynced(name) === true ? {} : { makeDurable }),
       isCleanShutdown: directory.isClean && !isRetry && !this.#areOpened,
       hasFailedSync: isRetry,
@@ -280,7 +302,7 @@ export class LogStore {
       const fields = { topic, partition, logStartOffset }
       this.#deps.logger.error(message, { event: 'log.first_segment_missing', ...fields })
     }
-    integrity.reportTruncation(this.#dropped.bytesOf(name))
+    if (this.#cutStems.delete(removedStem(name))) integrity.reportTruncation(1)
     if (logEndOffset < (parent.watermarks.get(name) ?? 0)) integrity.report({ kind: 'short' })
     for (const listener of this.#listeners) listener(log)
   }
@@ -358,7 +380,7 @@ export class LogStore {
         deps: this.#logDeps.get(parent)!,
         makeDurable: () => this.#makeDurable(parent, directory),
       })
-      log.integrity.reportTruncation(this.#dropped.bytesOf(name))
+      if (this.#cutStems.delete(removedStem(name))) log.integrity.reportTruncation(1)
       this.#logs.add(log, parent)
       return log
     } catch (error) {

@@ -2,8 +2,7 @@
  * Quarantines the end of a log before it is truncated, by copying it to a directory next to the
  * log. The copy consists of the topic ID and segment files that Kafka's tools can read.
  *
- * Invariant: the directory has a temporary name, which startup deletes, until all its contents are
- * durable.
+ * Invariant: a copy has a temporary name, which startup deletes, until all of it is durable.
  */
 
 import { parentOf } from '../../../base/directories.ts'
@@ -12,6 +11,7 @@ import { PARTITION_METADATA } from '../files/checkpoints.ts'
 import { removedStem } from '../files/names.ts'
 import { readOrGarbage } from '../files/unreadable.ts'
 import { LOG_SUFFIX, type Segment, segmentName } from '../segment/segment.ts'
+import { ignoreStorageError, withRecoverySpace } from '../shortage.ts'
 import type { LogState } from '../state/log-state.ts'
 
 /** Each chunk is read on the thread pool and written synchronously, which takes about 0.2 ms. */
@@ -73,6 +73,26 @@ export async function copyToQuarantine(
     if (!isDone) await disk.removeDirectory(unfinished)
   }
   return { directory, fromOffset: parts[0]?.baseOffset ?? offset, sizeBytes }
+}
+
+/** Moves whole files of batches, which need no disk space. Rejects with StorageError. */
+export async function moveToQuarantine(
+  state: LogState,
+  files: readonly Pick<Segment, 'path' | 'baseOffset'>[],
+): Promise<void> {
+  if (files.length === 0) return
+  const { disk, logger } = state.deps
+  const [, path] = unusedNames(state, files[0]!.baseOffset)
+  await withRecoverySpace(state.deps, async () => disk.makeDirectory(path))
+  await disk.syncDirectory(parentOf(path))
+  for (const file of files) {
+    disk.rename(file.path, `${path}/${segmentName(file.baseOffset)}${LOG_SUFFIX}`)
+  }
+  await disk.syncDirectory(path)
+  await state.names.sync()
+  await copyTopicId(state, path).catch(ignoreStorageError)
+  const message = 'Quarantined records (*-stray) that do not continue their log'
+  logger.error(message, { event: 'log.records_quarantined', ...state.fields(), path })
 }
 
 function partsFrom(state: LogState, offset: number): Part[] {

@@ -137,8 +137,8 @@ async function truncateFully(state: LogState, offset: number): Promise<void> {
   state.replaceSegments(old, fresh)
   state.offsets.reset(offset, offset)
   state.epochs.clear()
-  // Delete the oldest segment first. Recovery drops segments whose predecessors are missing, so
-  // after a crash the log has either all its records or none. A log without checkpoints cannot
+  // Delete the oldest segment first. Recovery quarantines segments whose predecessors are missing,
+  // so after a crash the log has either all its records or none. A log without checkpoints cannot
   // detect missing predecessors, so it deletes the newest first and a crash leaves a prefix.
   const order = state.shared.checkpoints === undefined ? old.toReversed() : old
   for (const [i, segment] of order.entries()) {

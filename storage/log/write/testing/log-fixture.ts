@@ -41,7 +41,8 @@ export class LogFixture {
   shared!: LogShared
   /** Exists only with `hasJournal`. */
   journal!: Journal
-  recoveryPoint = 0
+  /** Undefined if the checkpoint is lost. */
+  recoveryPoint: number | undefined = 0
   savedStart = 0
   /** Called on a full disk. Returns true if the log's owner has released some space. */
   freeSpace = (): boolean => false
@@ -91,7 +92,7 @@ export class LogFixture {
       ...this.#options,
       checkpoints: {
         lower: async (_directory, offset) => {
-          this.recoveryPoint = Math.min(this.recoveryPoint, offset)
+          this.recoveryPoint &&= Math.min(this.recoveryPoint, offset)
           this.savedStart = Math.min(this.savedStart, offset)
         },
         markDirty: async () => {},
@@ -172,7 +173,7 @@ export class LogFixture {
     const { upkeep, offsets, retention } = this.log
     await this.done(upkeep.checkpoint())
     this.recoveryPoint = upkeep.recoveryPoint
-    offsets.recoveryPointSaved(this.recoveryPoint)
+    offsets.recoveryPointSaved(upkeep.recoveryPoint)
     retention.noteHighWatermark(this.log.syncedOffset)
   }
 
