@@ -4,8 +4,8 @@
  *
  * Invariants: batches are processed once each and in log order, because removing a marker depends
  * on what was read of its transaction. A batch keeps its base offset, last offset, leader epoch,
- * producer, sequence and type, so the offsets, epochs and producer state derived from the log do
- * not change.
+ * producer and type, so the offsets and epochs derived from the log do not change. The log yields a
+ * producer's true sequence or none: either its last batch stays, or no batch keeps its sequence.
  */
 
 import { assert } from '../../../base/assert.ts'
@@ -14,9 +14,11 @@ import { CorruptionError } from '../../../base/errors.ts'
 import {
   ATTRIBUTES_AT,
   attributesAt,
+  BASE_SEQUENCE_AT,
   BASE_TIMESTAMP_AT,
   BATCH_LENGTH_AT,
   baseOffsetAt,
+  baseSequenceAt,
   baseTimestampAt,
   batchSizeAt,
   CODEC_MASK,
@@ -74,6 +76,8 @@ export interface BatchCleanerOptions {
   /** Tombstones and markers whose delete horizon is at or before this time may be removed. */
   readonly deletionsNowMs: number
   readonly deleteRetentionMs: number
+  /** True while a replica is out of sync, and may know only an earlier sequence of a producer. */
+  readonly keepsSequences: boolean
   readonly tally: CleaningTally
 }
 
@@ -117,7 +121,13 @@ export class BatchCleaner {
   }
 
   /** Writes the retained records of the batch to `sink`. */
-  async cleanBatch(source: Buffer, position: number, sink: BatchSink): Promise<void> {
+  cleanBatch(source: Buffer, position: number, sink: BatchSink): Promise<void> {
+    if (this.#options.keepsSequences || !this.#isOfForgottenProducer(source, position))
+      return this.#clean(source, position, sink)
+    return this.#clean(withoutSequence(source, position), 0, sink)
+  }
+
+  async #clean(source: Buffer, position: number, sink: BatchSink): Promise<void> {
     const end = position + batchSizeAt(source, position)
     const isDiscarded = this.#isDiscarded(source, position, (range) =>
       sink.cleaned.appendAborted(range),
@@ -231,7 +241,7 @@ export class BatchCleaner {
   #drop(source: Buffer, position: number, count: number, sink: BatchSink): void {
     this.#options.tally.droppedRecords += count
     const isLastOfLog = lastOffsetAt(source, position) + 1 === this.logEndOffset
-    if (!isLastOfLog && !this.#isLastOfProducer(source, position)) return
+    if (!isLastOfLog && !this.#mayBeLastOfProducer(source, position)) return
     const batch = emptyBatch(source, position)
     assert(
       lastOffsetAt(batch, 0) === lastOffsetAt(source, position),
@@ -240,14 +250,29 @@ export class BatchCleaner {
     sink.write(batch, 0, batch.length)
   }
 
-  /** Whether an active producer's state depends on this batch: its last data batch or marker. */
-  #isLastOfProducer(source: Buffer, position: number): boolean {
+  /** Whether the batch has a sequence, and the log no longer knows which is its producer's last. */
+  #isOfForgottenProducer(source: Buffer, position: number): boolean {
+    const producerId = producerIdAt(source, position)
+    if (producerId < 0 || baseSequenceAt(source, position) < 0) return false
+    return this.lastOfProducers.get(producerId)?.isSequenceUnknown ?? true
+  }
+
+  /** Whether a producer's state can depend on this batch: its last data batch or marker. */
+  #mayBeLastOfProducer(source: Buffer, position: number): boolean {
+    if (this.#isOfForgottenProducer(source, position)) return true
     const producerId = producerIdAt(source, position)
     const last = producerId < 0 ? undefined : this.lastOfProducers.get(producerId)
     if (last === undefined) return false
     if (last.lastDataOffset >= 0) return lastOffsetAt(source, position) === last.lastDataOffset
     return isControlAt(source, position) && producerEpochAt(source, position) === last.producerEpoch
   }
+}
+
+function withoutSequence(source: Buffer, position: number): Buffer {
+  const batch = Buffer.from(source.subarray(position, position + batchSizeAt(source, position)))
+  writeInt32(batch, BASE_SEQUENCE_AT, -1)
+  sealBatch(batch, 0, batch.length)
+  return batch
 }
 
 interface OpenAborted {
@@ -431,6 +456,7 @@ function frame(
 
 export interface LastOfProducer {
   readonly producerEpoch: number
+  readonly isSequenceUnknown: boolean
   /** Last offset of the producer's last data batch, or -1 if only a marker is known. */
   readonly lastDataOffset: number
 }

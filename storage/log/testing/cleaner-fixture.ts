@@ -257,7 +257,7 @@ export class MemoryLog implements CleanableLog {
       .sort((a, b) => a.firstOffset - b.firstOffset)
   }
 
-  lastOfProducers(): ReadonlyMap<number, LastOfProducer> {
+  async lastOfProducers(): Promise<ReadonlyMap<number, LastOfProducer>> {
     return this.producers
   }
 

@@ -2,6 +2,7 @@ import { StorageError } from '../../../base/errors.ts'
 import type { LastOfProducer } from '../compaction/batch-cleaner.ts'
 import type { CleanableSegments } from '../compaction/cleaner.ts'
 import type { LogState } from '../state/log-state.ts'
+import { producersAt } from '../state/rebuild-producers.ts'
 import type { DelayedRemovals } from './delayed-removals.ts'
 import type { LogWriter } from './log-writer.ts'
 import { discard, prepareReplacement, Replacement, swapIn } from './replacement.ts'
@@ -18,11 +19,14 @@ export function segmentReplacer(
   return {
     cleanableLimit: () => retention.cleanableLimit(),
     closedSegments: () => (work.isClosed ? [] : state.segmentsFrom().slice(0, -1)),
-    lastOfProducers() {
-      const producers = state.producers.copy()
+    async lastOfProducers(offset) {
+      const producers = await work.lock.run(() => producersAt(state, offset))
+      await state.inSlices(producers.expire(state.shared.producersExpiredToMs()))
       const get = (producerId: number): LastOfProducer | undefined => {
         const found = producers.get(producerId)
-        return found && { producerEpoch: found.epoch, lastDataOffset: found.last?.lastOffset ?? -1 }
+        if (found === undefined) return undefined
+        const { epoch: producerEpoch, isSequenceUnknown, last } = found
+        return { producerEpoch, isSequenceUnknown, lastDataOffset: last?.lastOffset ?? -1 }
       }
       return { get }
     },
