@@ -52,6 +52,8 @@ export interface World {
   descriptorLimit?(): number | undefined
   /** The memory that long-lived objects may take. Absent in simulation. */
   readonly heapBytes?: number
+  /** True while live objects nearly fill the heap. Absent unless the node owns its process. */
+  isHeapFull?(): boolean
   /**
    * Fault injection: randomly true in simulation, to force a rare but valid path. Always false in
    * production.

@@ -114,7 +114,10 @@ function nodeWith(partitionCount: number, level = 'auto'): Node {
       counts: () => new Map([['Ongoing', 0]]),
       unfinished: () => [],
     },
-    clientState: { usage: () => ({ bytesByKind: { groups: 1 }, limitBytes: 2 }) },
+    clientState: {
+      idleProducers: { forgottenCount: 0 },
+      usage: () => ({ bytesByKind: { groups: 1 }, limitBytes: 2 }),
+    },
     tables: { probe: new TablesProbe() },
     store: { probe: new LogProbe(), failedLogs: () => [] },
     quorum: {

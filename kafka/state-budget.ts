@@ -22,6 +22,7 @@ export type StateKind =
   | 'partitions'
   | 'segments'
   | 'metadata'
+  | 'connections'
 /** New members and offsets of existing groups are admitted separately from new groups. */
 export type NewState = StateKind | 'members' | 'offsets'
 
@@ -35,6 +36,8 @@ export interface NodeUsage {
   readonly usedBytes: number
   /** The part of `usedBytes` that the node can forget within minutes. */
   readonly producerBytes: number
+  /** If true, the node reports a full budget, whatever the estimates are. */
+  readonly isHeapFull?: boolean
 }
 
 export interface StateSource {
@@ -203,9 +206,11 @@ export class StateBudget {
         leftOut,
       })
     })
+    const cause = report.isHeapFull
+      ? 'its heap is nearly full'
+      : `${bytesText(usedBytes)} of ${BUDGET_SETTING} (${bytesText(limitBytes)}) are in use`
     return (
-      `Node ${nodeId} has no memory for more ${kind} of this client: ${bytesText(usedBytes)} of ` +
-      `${BUDGET_SETTING} (${bytesText(limitBytes)}) are in use. ` +
+      `Node ${nodeId} has no memory for more ${kind} of this client: ${cause}. ` +
       'Run `odradek doctor` to see what takes that memory.'
     )
   }

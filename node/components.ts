@@ -259,12 +259,13 @@ export abstract class Components {
       telemetry: this.#telemetry,
     }
     world.workers?.limit?.(() => current().number('num.io.threads'))
+    const { network, workers, heapBytes } = world
     this.server = new KafkaServer(
-      { network: world.network, workers: world.workers, clock, turn, logger, random },
+      { network, workers, heapBytes, clock, turn, logger, random },
       broker,
       serverOptions(settings),
     )
-    this.server.counts.descriptorsMax = deps.descriptors.clientConnections
+    this.server.limitConnections(deps.descriptors.clientConnections)
     this.relay = new Relay({
       self: member.self,
       clock: world.clock,
@@ -276,6 +277,8 @@ export abstract class Components {
       world,
       member,
       store,
+      partitions,
+      server: this.server,
       coordinators,
       relay,
       schemas: this.schemas,

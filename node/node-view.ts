@@ -39,7 +39,7 @@ export interface NodeView {
     'snapshot' | 'groupSnapshot' | 'isSubscribedTo' | 'stats' | 'phase' | 'share'
   >
   readonly transactions: Pick<TransactionCoordinator, 'unfinished' | 'phase'>
-  readonly clientState: Pick<ClientState, 'usage' | 'mainSource'>
+  readonly clientState: Pick<ClientState, 'usage' | 'mainSource' | 'idleProducers'>
   readonly server: Pick<KafkaServer, 'permissionsOf' | 'probe' | 'observe' | 'counts'>
   readonly coordinators: Pick<Coordinators, 'shares'>
   readonly health: {

@@ -8,6 +8,7 @@ import { realClock } from '../../base/real/clock.ts'
 import { CutList, CutRpc } from '../../base/real/cut-rpc.ts'
 import { hasHungOperations } from '../../base/real/directory-store.ts'
 import { PrometheusMetrics } from '../../base/real/exposition.ts'
+import { heapLimitBytes, watchHeap } from '../../base/real/heap-limit.ts'
 import { standardLogOutput } from '../../base/real/log-output.ts'
 import { type LogLevel, realLogger } from '../../base/real/logger.ts'
 import { realNames, useNamesByDefault } from '../../base/real/names.ts'
@@ -77,6 +78,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   const world = {
     ...realWorld({ logger, metrics, rpc: links, ...(network && { network }) }),
     workers: new ThreadPool(logger, new URL(WORKER_SCRIPT, import.meta.url)),
+    isHeapFull: watchHeap(heapLimitBytes()),
     certificateEndsMs,
     tlsFailures,
   }

@@ -55,6 +55,9 @@ import { ClientQuotas } from './quotas.ts'
 import { ResponseWriter } from './response-writer.ts'
 
 const SESSION_PARTITIONS_MAX = 500_000
+/** The heap sizes of a partition in a fetch session, and of an idle connection. */
+const SESSION_PARTITION_BYTES = 130
+const CONNECTION_BYTES = 4000
 /** The share of the memory budget for what all connections read before it is admitted. */
 const READ_AHEAD_SHARE = 1 / 16
 const SWEEP_MS_MIN = 50
@@ -69,6 +72,8 @@ export interface KafkaServerDeps {
   readonly logger: Logger
   readonly random: Random
   readonly workers?: Workers | undefined
+  /** See `World.heapBytes`. */
+  readonly heapBytes?: number | undefined
   /** Verifies OAUTHBEARER tokens, if that mechanism is enabled. */
   readonly tokens?: TokenVerifier | undefined
 }
@@ -143,7 +148,7 @@ export class KafkaServer {
     options: Partial<ServerOptions> = {},
     apis?: readonly Api[],
   ) {
-    const { clock, turn, logger } = deps
+    const { clock, turn, logger, heapBytes = Number.POSITIVE_INFINITY } = deps
     this.options = { ...DEFAULT_SERVER_OPTIONS, ...options }
     this.#world = deps
     this.#broker = broker
@@ -159,7 +164,8 @@ export class KafkaServer {
     this.pool = new ConnectionBufferPool(this.memory, { poisons: this.options.poisonsBuffers })
     this.sessions = new FetchSessionCache({
       sessionsMax: this.options.fetchSessionsMax,
-      partitionsMax: SESSION_PARTITIONS_MAX,
+      // Sessions get an eighth of the heap at most. A client without one sends full fetches.
+      partitionsMax: Math.min(SESSION_PARTITIONS_MAX, heapBytes / 8 / SESSION_PARTITION_BYTES),
       idleMs: this.options.fetchSessionIdleMs,
       random: deps.random,
     })
@@ -213,6 +219,18 @@ export class KafkaServer {
 
   get connectionCount(): number {
     return this.#connections.size
+  }
+
+  /** Limits the connections to their share of the file descriptors, and to half the heap. */
+  limitConnections(descriptors: number): void {
+    const { heapBytes = Number.POSITIVE_INFINITY } = this.#world
+    this.counts.descriptorsMax = Math.min(descriptors, Math.floor(heapBytes / 2 / CONNECTION_BYTES))
+  }
+
+  /** The estimated heap size of the connections and their fetch sessions. */
+  get sizeBytes(): number {
+    const sessionBytes = this.sessions.partitionCount * SESSION_PARTITION_BYTES
+    return this.#connections.size * CONNECTION_BYTES + sessionBytes
   }
 
   /** Rejects with UserError if the address cannot be bound. Port 0 picks a free port. */
@@ -418,7 +436,7 @@ export class KafkaServer {
       const { clock, logger } = this.#world
       this.#descriptorsLine.write(clock, (leftOut) => {
         logger.warn(
-          'Rejected a connection to keep file descriptors for the logs; raise ulimit -n',
+          'Rejected a connection for lack of file descriptors or heap; raise ulimit -n or the heap',
           {
             event: 'connection.descriptor_limit',
             remote: connection.remote,

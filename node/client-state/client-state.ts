@@ -1,7 +1,7 @@
 /**
  * Measures the memory that this node needs for the state of clients, and reports it to the
  * `StateBudget` of every node (decision 47). The sizes are estimates, so that they are the same in
- * the simulation and do not depend on the garbage collector.
+ * the simulation. The measured heap is only a backstop.
  */
 import { UserError } from '../../base/errors.ts'
 import type { World } from '../../base/world.ts'
@@ -14,24 +14,26 @@ import {
 } from '../../kafka/metadata/image/image.ts'
 import { metadataGrowth, partitionGrowth } from '../../kafka/metadata/image/image-size.ts'
 import type { SchemaRegistry } from '../../kafka/registry/registry.ts'
+import type { KafkaServer } from '../../kafka/server/listener.ts'
 import {
   BUDGET_SETTING,
   type MainSource,
   type NodeUsage,
   type StateKind,
 } from '../../kafka/state-budget.ts'
-import type { PartitionLog } from '../../storage/log/partition-log.ts'
+import type { Partition } from '../../replication/partition.ts'
 import type { LogStore } from '../../storage/log/store/store.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { Coordinators } from '../coordination/coordinators.ts'
 import type { Relay } from '../relay/relay.ts'
+import type { Partitions } from '../replicas/partitions.ts'
 import { budgetOf, shortageMessage } from './heap.ts'
+import { IdleProducers } from './idle-producers.ts'
 
 const USAGE_SERVICE = 'client-state'
 const REPORT_TIMEOUT_MS = 1000
-/** The shares of the budget from which a node tells the others, and forgets idle producers. */
+/** The share of the budget from which a node tells the others. */
 const REPORT_SHARE = 0.3
-const FORGET_SHARE = 0.6
 /** Listing or loading the state of a coordinator needs memory in addition to the state itself. */
 const COORDINATOR_FACTOR = 1.5
 /** Stored state is loaded up to this multiple of the default budget. */
@@ -47,9 +49,11 @@ const ASSURED_SHARE = 0.125
 const CHARGED_SHARE = 0.5
 
 export interface ClientStateDeps {
-  readonly world: Pick<World, 'heapBytes' | 'sizeDivisor'>
+  readonly world: Pick<World, 'clock' | 'heapBytes' | 'isHeapFull' | 'sizeDivisor'>
   readonly member: Pick<ClusterMember, 'self' | 'quorum' | 'settings' | 'budget'>
-  readonly store: Pick<LogStore, 'idleProducers' | 'logs' | 'limitSegments'>
+  readonly store: Pick<LogStore, 'limitSegments'>
+  readonly partitions: Pick<Partitions, 'all'>
+  readonly server: Pick<KafkaServer, 'sizeBytes'>
   readonly coordinators: Coordinators
   readonly schemas: Pick<SchemaRegistry, 'state'>
   readonly relay: Relay
@@ -60,6 +64,7 @@ export interface StateUsage extends NodeUsage {
   readonly mainKind: StateKind
   /** True if a coordinator could not be loaded for lack of heap. */
   readonly isOutOfHeap: boolean
+  readonly isForgetting: boolean
 }
 
 /** Throws UserError if opening the node's replicas would exhaust its heap. */
@@ -90,12 +95,17 @@ export function segmentRoom({ limitBytes, usedBytes, bytesByKind }: StateUsage):
   return Math.max(SEGMENTS_SHARE * limitBytes - usedBytes, minBytes)
 }
 
+/** Returns what producers may take before any is forgotten. Their snapshot must fit in a buffer. */
+const producersMax = (limitBytes: number) => Math.min(limitBytes / 3, 2 ** 31)
+
 function chargedPart(usage: StateUsage): StateUsage {
+  if (usage.isHeapFull) return { ...usage, usedBytes: usage.limitBytes + usage.producerBytes }
   const excessBytes = usage.bytesByKind.segments - CHARGED_SHARE * usage.limitBytes
   return { ...usage, usedBytes: usage.usedBytes - Math.max(0, excessBytes) }
 }
 
 export class ClientState {
+  readonly idleProducers: IdleProducers
   readonly #deps: ClientStateDeps
   /** The image that the two sizes describe. */
   #image = EMPTY_IMAGE
@@ -110,6 +120,7 @@ export class ClientState {
 
   constructor(deps: ClientStateDeps) {
     this.#deps = deps
+    this.idleProducers = new IdleProducers(deps.world)
     const { budget } = deps.member
     deps.relay.serve(USAGE_SERVICE, async (_user, body) => {
       const report = JSON.parse(body.toString()) as StateUsage & { nodeId: number }
@@ -120,14 +131,13 @@ export class ClientState {
 
   /** Called once per second. */
   sample(): void {
-    const { world, member, store } = this.#deps
+    const { member, store } = this.#deps
     const { logCount, withProducers } = this.#measureLogs()
     const measured = this.usage()
     const usage = chargedPart(measured)
     const { usedBytes, limitBytes } = usage
-    const retryMs = member.settings().number('producer.id.expiration.min.ms')
-    const keptBytes = (FORGET_SHARE * limitBytes) / (world.sizeDivisor ?? 1)
-    void store.idleProducers.forget(withProducers, usedBytes - keptBytes, retryMs)
+    const idleMs = member.settings().number('producer.id.expiration.min.ms')
+    void this.idleProducers.sample(withProducers, producersMax(limitBytes), idleMs)
     const assuredBytes = (ASSURED_SHARE * limitBytes) / Math.max(1, logCount)
     store.limitSegments(1 + Math.max(segmentRoom(measured), assuredBytes) / SEGMENT_BYTES)
     member.budget.report(member.self.nodeId, usage)
@@ -139,12 +149,13 @@ export class ClientState {
   }
 
   /** Visits each log once, because a node can have tens of thousands. */
-  #measureLogs(): { logCount: number; withProducers: PartitionLog[] } {
-    const withProducers: PartitionLog[] = []
+  #measureLogs(): { logCount: number; withProducers: Partition[] } {
+    const withProducers: Partition[] = []
     let [logCount, segmentCount, producerBytes] = [0, 0, 0]
-    for (const log of this.#deps.store.logs()) {
+    for (const partition of this.#deps.partitions.all()) {
+      const { log } = partition
       const { sizeBytes } = log.producers
-      if (sizeBytes > 0) withProducers.push(log)
+      if (sizeBytes > 0) withProducers.push(partition)
       producerBytes += sizeBytes
       segmentCount += log.segmentCount()
       logCount++
@@ -168,7 +179,7 @@ export class ClientState {
   }
 
   usage(): StateUsage {
-    const { world, member, coordinators, schemas } = this.#deps
+    const { world, member, coordinators, schemas, server } = this.#deps
     const { groups, transactions, shares } = coordinators
     this.#followImage()
     const bytesByKind = {
@@ -177,20 +188,24 @@ export class ClientState {
       groups:
         this.#afterFailure(groups) +
         this.#afterFailure(shares.coordinator) +
-        shares.fetches.partitions.sizeBytes +
+        shares.fetches.sizeBytes +
         groups.lateRequests.sizeBytes,
       partitions: this.#partitionBytes,
       segments: this.#segmentBytes,
       metadata: this.#metadataBytes + schemas.state.sizeBytes + schemas.state.settingsBytes,
+      connections: server.sizeBytes,
     }
     const configured = member.settings().number(BUDGET_SETTING)
+    const limitBytes = configured < 0 ? budgetOf(world.heapBytes) : configured
     const kinds = Object.keys(bytesByKind) as StateKind[]
     return {
       bytesByKind,
       mainKind: kinds.reduce((main, kind) => (bytesByKind[kind] > bytesByKind[main] ? kind : main)),
-      limitBytes: configured < 0 ? budgetOf(world.heapBytes) : configured,
+      limitBytes,
       usedBytes: Object.values(bytesByKind).reduce((sum, bytes) => sum + bytes),
-      producerBytes: bytesByKind.producers,
+      producerBytes: Math.max(0, bytesByKind.producers - producersMax(limitBytes)),
+      isHeapFull: world.isHeapFull?.() ?? false,
+      isForgetting: this.idleProducers.isForgetting,
       isOutOfHeap: this.#shards().some(({ unloadedBytes }) => unloadedBytes > 0),
     }
   }

@@ -26,6 +26,12 @@ const SIZES: readonly Family[] = [
     },
   ),
   single(
+    'odradek_producer_states_forgotten_total',
+    'counter',
+    'Idle producer states that were forgotten early, because producers took too much memory.',
+    ({ node }) => node.clientState.idleProducers.forgottenCount,
+  ),
+  single(
     'odradek_log_open_files',
     'gauge',
     'Number of open segment files.',

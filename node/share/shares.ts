@@ -10,6 +10,7 @@ import type { ClusterView } from '../../kafka/coordinator/group/cluster-view.ts'
 import type { HeapShortage } from '../../kafka/coordinator/shard.ts'
 import { ShareFetches } from '../../kafka/coordinator/share/leader/share-fetches.ts'
 import { ShareCoordinator } from '../../kafka/coordinator/share/share-coordinator.ts'
+import type { AdmitState } from '../../kafka/state-budget.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 import { NodeDeadLetterTopics } from './dead-letter-topics.ts'
@@ -23,6 +24,7 @@ export interface SharesDeps {
   readonly logger: Logger
   readonly maybe: (name: string) => boolean
   readonly heapShortage: HeapShortage
+  readonly admitState: AdmitState
   readonly partitions: Partitions
   readonly cluster: ClusterView
   readonly controller: ControllerPort
@@ -77,6 +79,7 @@ export class Shares {
       settingsOf: cachedDeliverySettings(deps.cluster, image),
       sessionsMax: number('group.share.max.share.sessions'),
       fetchBytesMax: number('fetch.max.bytes'),
+      admitState: deps.admitState,
     })
     const led = this.fetches.partitions
     this.queues = new Queues({ ...deps, clock, settings, states: calls, led })

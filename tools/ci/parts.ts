@@ -130,6 +130,11 @@ export const PARTS: readonly Part[] = [
     suites: /^chaos-tests\/aged\/soak/,
   },
   {
+    name: 'churn',
+    description: 'Careless clients against a node with a small heap',
+    suites: /^chaos-tests\/aged\/churn/,
+  },
+  {
     name: 'aged-store',
     description: 'The tier and backups with a year of objects',
     suites: /^chaos-tests\/aged\/store/,

@@ -1,7 +1,7 @@
 /** Careless applications fill a tiny memory budget, and everything else must continue. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { SEED } from '../../../base/testing/test-run.ts'
+import { SEED, seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import {
   GROUP_MAX_SIZE_REACHED,
@@ -53,6 +53,31 @@ async function fill(all: Operated, client: Cluster, kind: ChurnKind, error: stri
     await (i === 0 ? all.ask(running) : all.runFor(100))
   }
   await all.runFor(2500)
+}
+
+async function setBudget(all: Operated, client: Cluster, bytes: number): Promise<void> {
+  const configs = [{ name: 'client.state.max.bytes', value: `${bytes}`, configOperation: 0 }]
+  const resources = [{ resourceType: RESOURCE.broker, resourceName: '', configs }]
+  const body = { resources, validateOnly: false }
+  await all.ask(client.request(undefined, incrementalAlterConfigs, body))
+}
+
+/** Writes one batch to `orders`, and retries without a time limit, as franz-go does. */
+async function sendUntilAcknowledged(
+  client: Cluster,
+  producerId: number,
+  value: string,
+): Promise<void> {
+  const header = { producerId, producerEpoch: 0, baseSequence: 0 }
+  const records = encodeBatch([{ timestampMs: 0, key: null, value: Buffer.from(value) }], header)
+  const topicData = [{ name: 'orders', partitionData: [{ index: 0, records }] }]
+  const attempt = async () => {
+    const connection = await client.node((await client.refresh('orders')).partitions[0]!.leaderId)
+    const body = { acks: -1, timeoutMs: 2000, topicData }
+    const { responses } = await connection.request(produce, body, 5000, 9)
+    return responses[0]!.partitionResponses[0]!.errorCode
+  }
+  while ((await attempt().catch(() => undefined)) !== NONE) await client.pause(3000)
 }
 
 describe('a tiny budget for the state of clients', () => {
@@ -186,10 +211,7 @@ describe('a tiny budget for the state of clients', () => {
           const timestampMs = week * 8 * 86_400_000
           await all.ask(producer.send('years', [{ value: Buffer.from('v'), timestampMs }]))
         }
-        const configs = [{ name: 'client.state.max.bytes', value: '400000', configOperation: 0 }]
-        const resources = [{ resourceType: RESOURCE.broker, resourceName: '', configs }]
-        const body = { resources, validateOnly: false }
-        await all.ask(client.request(undefined, incrementalAlterConfigs, body))
+        await setBudget(all, client, 400_000)
         await all.runFor(3000)
         const usage = stateOf(all, 1).usage()
         assert.ok(usage.bytesByKind.segments > usage.limitBytes)
@@ -267,24 +289,9 @@ describe('a tiny budget for the state of clients', () => {
       )
       await all.ask(zombie!.open().then(() => transact(zombie!, 'zombie')))
       await all.ask(successor!.open().then(() => transact(successor!, 'successor')))
-      await fill(all, client, 'topics', 'CreateTopics POLICY_VIOLATION')
+      await setBudget(all, client, 30_000)
 
-      const send = async (i: number) => {
-        const header = { producerId: 1_000_000 + i, producerEpoch: 0, baseSequence: 0 }
-        const records = encodeBatch(
-          [{ timestampMs: 0, key: null, value: Buffer.from(`${i}`) }],
-          header,
-        )
-        const topicData = [{ name: 'orders', partitionData: [{ index: 0, records }] }]
-        const connection = await client.node(all.partition('orders')!.leader)
-        const { responses } = await connection.request(
-          produce,
-          { acks: -1, timeoutMs: 5000, topicData },
-          5000,
-          9,
-        )
-        assert.equal(responses[0]!.partitionResponses[0]!.errorCode, NONE)
-      }
+      const send = (i: number) => sendUntilAcknowledged(client, 1_000_000 + i, `${i}`)
       const random = new SimRandom(SEED)
       const sentMs: number[] = []
       for (let i = 0; i < 600; i++) {
@@ -299,15 +306,51 @@ describe('a tiny budget for the state of clients', () => {
         await all.ask(send(random.pick([oldest, random.between(oldest, i)])))
         await all.runFor(30)
       }
-      await all.runFor(2 * RETRY_MS)
+      const evidence = () =>
+        [...clientStateNearLimit(1, stateOf(all, 1).usage(), undefined)][0]?.evidence
+      await all.until('the finding reports it', () => /forget/.test(`${evidence()}`))
+      await all.runFor(3 * RETRY_MS)
       for (const { running } of all.cluster.nodes) {
         const { producers } = running!.partitions.find('orders', 0)!.log
         assert.ok(
           producers.size <= 100 && producers.describe().every((one) => one.producerId > 1e6),
         )
+        assert.ok(running!.clientState.idleProducers.forgottenCount > 0)
       }
       await assert.rejects(all.ask(transact(zombie!, 'fenced')), { name: 'KafkaError' })
       await all.ask(transact(successor!, 'resumed'))
       assert.deepEqual(await all.read('orders'), [...expected, 'resumed'])
     }))
+
+  for (const filledBy of ['partitions', 'producers'] as const) {
+    for (const seed of seeds(shortOrLong(2, 30))) {
+      it(`stores each record once through long outages, with ${filledBy}, seed ${seed}`, () =>
+        play(async (all) => {
+          const random = new SimRandom(seed)
+          await all.make('orders', [1, 2], 2)
+          const client = all.connect()
+          if (filledBy === 'producers') await setBudget(all, client, 30_000)
+          else await fill(all, client, 'topics', 'CreateTopics POLICY_VIOLATION')
+          const expected: string[] = []
+          const send = (id: number) => sendUntilAcknowledged(client, id, `${id}`)
+          for (let round = 0; round < 3; round++) {
+            const ids = Array.from({ length: 120 }, (_, index) => 1000 * round + index)
+            expected.push(...ids.map(String))
+            const sent = Promise.all(ids.map((id) => send(id)))
+            const victims = random.pick([[1], [2], [1, 2], [1, 3], [2, 3]])
+            await all.runFor(random.between(0, 3))
+            all.kill(...victims)
+            await all.runFor(random.between(2, 5) * RETRY_MS)
+            all.boot(...victims)
+            await all.ask(sent)
+            await all.runFor(2 * RETRY_MS)
+            // The response can be lost too, and then the producer retries at any later time.
+            if (filledBy === 'partitions') await all.ask(Promise.all(ids.map((id) => send(id))))
+          }
+          assert.deepEqual((await all.read('orders')).sort(), expected.sort())
+          const counts = [1, 2].map((id) => stateOf(all, id).idleProducers.forgottenCount)
+          assert.equal(Math.min(...counts) > 0, filledBy === 'producers', `${counts}`)
+        }))
+    }
+  }
 })

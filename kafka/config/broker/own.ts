@@ -85,8 +85,8 @@ export const OWN_SETTINGS: readonly Setting[] = [
       'IDs and metadata. Near this limit, new state is rejected. -1 derives it from the heap.',
   ),
   int('producer.id.expiration.min.ms', 600_000, atLeast(1), CLUSTER).is(
-    'How long the state of an inactive producer is kept even if the node is short of memory. ' +
-      'Keep it above the delivery.timeout.ms of your producers, or a retry can be a duplicate.',
+    'How long an idle producer is kept even if producers take a third of the memory budget. ' +
+      'At the value of producer.id.expiration.ms, no producer is forgotten early.',
   ),
   bool('log.journal.enable', true, null, FIXED).is(
     'Make small appends durable through one write-ahead journal per log directory, so that a ' +

@@ -76,6 +76,21 @@ describe('the memory of groups', () => {
     })
   }
 
+  it('is estimated for a consumer group with 500 topics', async () => {
+    const world = new ConsumerWorld()
+    const names = Array.from({ length: 500 }, (_, index) => `tenant-${index}`)
+    for (const name of names) {
+      const id = Buffer.from(name.padEnd(16)).toString('base64url')
+      world.topics.set(name, { name, id, partitionCount: 1 })
+    }
+    await world.lead()
+    for (let index = 0; index < 20; index++) {
+      const subscribedTopicNames = names.map((name) => Buffer.from(name).toString())
+      await world.complete(world.send('m', 0, { groupId: `${index}`, subscribedTopicNames }))
+    }
+    await measure(world)
+  })
+
   it('limits the new offsets of an existing group, but never its updates', async () => {
     const world = new ConsumerWorld()
     await world.lead()

@@ -8,6 +8,10 @@ export const EMPTY_GROUP_BYTES = 280
 /** What a group needs in addition while it has members, including its rebalance history. */
 export const LIVE_GROUP_BYTES = 1500
 export const MEMBER_BYTES = 1200
+/** A subscribed topic or an owned partition. */
+export const ELEMENT_BYTES = 100
+/** The tables in which a group keeps one topic of a member's assignment. */
+export const TOPIC_BYTES = 600
 
 /** Returns an error if the memory budget does not allow the member, or its group if that is new. */
 export type AdmitMember = (

@@ -32,9 +32,10 @@ export class PendingOffsets {
   /** Number of producers with a pending offset, by key. */
   readonly #counts = new Map<string, number>()
   #order = 0
+  #size = 0
 
   get sizeBytes(): number {
-    return this.#counts.size * PENDING_BYTES
+    return this.#size * PENDING_BYTES
   }
 
   /** Returns true if the transaction has written offsets here and has not ended. */
@@ -73,6 +74,7 @@ export class PendingOffsets {
     const { offsets } = written
     const key = keyOf(record)
     if (!offsets.has(key)) this.#counts.set(key, (this.#counts.get(key) ?? 0) + 1)
+    this.#size += offsets.has(key) ? 0 : 1
     offsets.set(key, { record, order: this.#order++ })
   }
 
@@ -103,6 +105,7 @@ export class PendingOffsets {
 
   #remove(offsets: Map<string, Pending>, key: string): void {
     offsets.delete(key)
+    this.#size--
     const count = this.#counts.get(key)! - 1
     if (count === 0) this.#counts.delete(key)
     else this.#counts.set(key, count)

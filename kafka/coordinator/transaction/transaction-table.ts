@@ -10,6 +10,7 @@ export const NO_PARTITIONS: Partitions = new Map()
 /** The heap size of an idle transactional ID, apart from its characters. */
 export const IDLE_ID_BYTES = 110
 const UNFINISHED_BYTES = 1000
+const TOPIC_BYTES = 250
 const PARTITION_BYTES = 30
 const UNKNOWN_EPOCH = -2
 
@@ -103,7 +104,7 @@ export class TransactionTable {
     this.#counts.set(state, (this.#counts.get(state) ?? 0) + by)
     this.#sizeBytes += by * (IDLE_ID_BYTES + transactionalId.length)
     if (isIdle(state)) return
-    this.#sizeBytes += by * UNFINISHED_BYTES
+    this.#sizeBytes += by * (UNFINISHED_BYTES + partitions.size * TOPIC_BYTES)
     for (const { size } of partitions.values()) this.#sizeBytes += by * size * PARTITION_BYTES
   }
 }

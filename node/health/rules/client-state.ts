@@ -12,7 +12,6 @@ import type { Finding } from '../findings/finding.ts'
 import type { Guarded } from '../findings/visibility.ts'
 import { ofNode } from './node-state.ts'
 
-/** Above the share at which idle producers are forgotten, so that their churn alone is quiet. */
 const WARNING_SHARE = 0.7
 
 const KINDS: Record<StateKind, readonly [noun: string, remedy: string]> = {
@@ -25,6 +24,7 @@ const KINDS: Record<StateKind, readonly [noun: string, remedy: string]> = {
     'Raise segment.ms and segment.bytes, or shorten the retention, of the topics that have the ' +
       'most segments in odradek_log_segments. Check that their timestamps are in milliseconds.',
   ],
+  connections: ['connections', 'Make the application close its clients, or set max.connections.'],
   metadata: [
     'metadata and schemas',
     'Delete unused ACLs, users, quotas, tokens, settings and schemas.',
@@ -36,13 +36,15 @@ export function* clientStateNearLimit(
   usage: StateUsage,
   mainSource: StateSource | undefined,
 ): Generator<Guarded<Finding>> {
-  const { usedBytes, limitBytes, bytesByKind, isOutOfHeap } = usage
-  const isNearLimit = usedBytes >= WARNING_SHARE * limitBytes || isOutOfHeap
+  const { usedBytes, limitBytes, bytesByKind, isOutOfHeap, isHeapFull, isForgetting } = usage
+  const isNearLimit = usedBytes >= WARNING_SHARE * limitBytes || isOutOfHeap || isHeapFull
   const mayPostponeRolls = bytesByKind.segments > segmentRoom(usage)
-  if (!isNearLimit && !mayPostponeRolls) return
-  const mainKind = isNearLimit ? usage.mainKind : 'segments'
+  const causes = new Set<StateKind>(isNearLimit ? [usage.mainKind] : [])
+  if (isForgetting) causes.add('producers')
+  if (mayPostponeRolls) causes.add('segments')
+  const [mainKind] = causes
+  if (mainKind === undefined) return
   const [noun] = KINDS[mainKind]
-  const causes = new Set<StateKind>([mainKind, mayPostponeRolls ? 'segments' : mainKind])
   const remedy = [...causes].map((kind) => KINDS[kind][1]).join(' ')
   const sentences = [
     `The state of clients needs ${bytesText(usedBytes)}, ` +
@@ -50,6 +52,10 @@ export function* clientStateNearLimit(
     `The budget (${BUDGET_SETTING}) is ${bytesText(limitBytes)}, ` +
       `and new state is rejected from ${100 * (1 - RESERVE_SHARE)}% of it.`,
   ]
+  if (isHeapFull)
+    sentences.push('The heap is nearly full in spite of these estimates, so new state is rejected.')
+  if (isForgetting)
+    sentences.push('The partitions with the most producers have begun to forget idle ones.')
   if (mayPostponeRolls)
     sentences.push(
       `Segments take ${bytesText(bytesByKind.segments)}, so the partitions with the most ` +
@@ -69,6 +75,6 @@ export function* clientStateNearLimit(
     details: source?.clientId ? [{ label: 'Client ID', value: source.clientId, needs }] : [],
     action: isOutOfHeap
       ? heapAdvice(usedBytes)
-      : `${remedy} Otherwise raise the budget, which by default follows the heap limit.`,
+      : `${remedy} Otherwise raise the heap limit, which the budget follows by default.`,
   }
 }

@@ -1,6 +1,6 @@
 /**
  * A log yields a producer's true sequence or none. Two replicas forget producers, compact, delete
- * segments, restart and copy from each other, and then each must accept every producer's next batch.
+ * segments, restart and copy from each other, and then must accept every producer's next batch.
  */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'

@@ -262,10 +262,11 @@ export class LogState {
     this.epochs.truncateFromStart(offset)
   }
 
-  /** Removes the state of expired producers. */
-  async expireProducers(toMs = this.shared.producersExpiredToMs()): Promise<void> {
+  /** Removes the state of expired producers, and returns their number. */
+  async expireProducers(toMs = this.shared.producersExpiredToMs()): Promise<number> {
     const expiredCount = await this.inSlices(this.producers.expire(toMs))
     this.snapshots.onExpired(expiredCount, this.producers.size)
+    return expiredCount
   }
 
   /** Runs work that grows with the number of producers. */

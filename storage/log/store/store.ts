@@ -30,7 +30,6 @@ import {
   newestCopies,
 } from './found-logs.ts'
 import { FUTURE } from './future-log.ts'
-import { IdleProducers } from './idle-producers.ts'
 import { directoryOf, LogDirectory, type StoreContext } from './log-directory.ts'
 import { LogListing } from './log-listing.ts'
 import { LogMover } from './log-mover.ts'
@@ -74,7 +73,6 @@ export class LogStore {
   readonly probe: LogProbe
   readonly directories: readonly string[]
   readonly checkpoints: Checkpointer
-  readonly idleProducers: IdleProducers
   readonly missing: MissingLogs
   readonly mover: LogMover
   readonly #deps: StoreDeps
@@ -108,13 +106,6 @@ export class LogStore {
     this.#directories = directories
     this.#logs = new OpenLogs(deps)
     this.checkpoints = new Checkpointer({ ...deps, logs: this.#logs }, options.checkpointMs)
-    this.idleProducers = new IdleProducers({
-      clock: deps.clock,
-      maintain: (visit) => this.#logs.maintain(({ log }) => visit(log)),
-      // A follower dates its producers by the local clock, which may be behind.
-      nowMs: () => Math.min(this.#expiryTimeMs(), deps.clock.nowMs()),
-      sizeDivisor: options.sizeDivisor ?? 1,
-    })
     this.missing = new MissingLogs(directories)
     this.#listing = new LogListing(deps)
     this.#flushes = new FlushSchedule(deps.clock)
@@ -494,7 +485,7 @@ export class LogStore {
 
   /** Removes the state of expired producers from every log. */
   expireProducers(): Promise<void> {
-    return this.#logs.maintain(async ({ log }) => log.upkeep.expireProducers())
+    return this.#logs.maintain(async ({ log }) => void (await log.upkeep.expireProducers()))
   }
 
   failedLogs(): readonly FailedLog[] {

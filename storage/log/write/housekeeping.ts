@@ -106,8 +106,8 @@ export class Housekeeping {
   }
 
   /** Removes the state of expired producers, or of those that have been idle since `toMs`. */
-  async expireProducers(toMs?: number): Promise<void> {
-    if (this.#work.isUsable) await this.#state.expireProducers(toMs)
+  async expireProducers(toMs?: number): Promise<number> {
+    return this.#work.isUsable ? this.#state.expireProducers(toMs) : 0
   }
 
   /**

@@ -14,7 +14,7 @@ import type {
 import type { ConsumerGroupDescribeResponse } from '../../../../base/wire/messages/69-consumer-group-describe.ts'
 import type { RequestContext } from '../../../api/define.ts'
 import type { Shard } from '../../shard.ts'
-import type { AdmitMember } from '../group-sizes.ts'
+import { type AdmitMember, TOPIC_BYTES } from '../group-sizes.ts'
 import type { Groups } from '../groups.ts'
 import { clientOf, type GroupOptions } from '../options.ts'
 import type { GroupRecord } from '../records.ts'
@@ -66,7 +66,8 @@ export class ConsumerApis {
       }
     }
     if (request.memberEpoch === JOIN_EPOCH) {
-      const rejection = this.#deps.admitMember(context, request.groupId)
+      const bytes = (request.subscribedTopicNames?.length ?? 0) * TOPIC_BYTES
+      const rejection = this.#deps.admitMember(context, request.groupId, bytes)
       if (rejection !== undefined) return heartbeatError(rejection.errorCode, rejection.message)
     }
     const memberId = request.memberId || random.bytes(16).toString('base64url')

@@ -12,7 +12,13 @@ import {
 } from '../../../../base/wire/consumer-protocol.ts'
 import type { ClusterView } from '../cluster-view.ts'
 import type { ExpiryBasis, Group, GroupDetails } from '../group.ts'
-import { EMPTY_GROUP_BYTES, LIVE_GROUP_BYTES, MEMBER_BYTES } from '../group-sizes.ts'
+import {
+  ELEMENT_BYTES,
+  EMPTY_GROUP_BYTES,
+  LIVE_GROUP_BYTES,
+  MEMBER_BYTES,
+  TOPIC_BYTES,
+} from '../group-sizes.ts'
 import { listOf, NO_PARTITIONS, PartitionSet, type Partitions } from './partitions.ts'
 import { assignmentFromValue, type CurrentAssignment, STABLE, UNASSIGNED } from './reconcile.ts'
 import type { ConsumerRecord, MemberMetadata } from './records.ts'
@@ -42,8 +48,8 @@ class Tables {
   readonly assignorVotes = new Counts<string>()
   readonly stableByEpoch = new Counts<number>()
   readonly owners = new Map<string, Counts<number>>()
-  /** The number of topics that members subscribe to, and of partitions that they own. */
-  elements = 0
+  /** The heap size of the members' subscriptions and assignments. */
+  topicBytes = 0
 
   get isEmpty(): boolean {
     return this.members.size + this.targets.size + this.assignments.size + this.resolved.size === 0
@@ -52,8 +58,6 @@ class Tables {
 
 /** Shared by all empty groups. Nothing is ever added to it. */
 const NO_TABLES = new Tables()
-/** The heap size of a subscribed topic or an owned partition. */
-const ELEMENT_BYTES = 100
 
 export class ConsumerGroup implements Group {
   readonly kind = 'consumer'
@@ -98,9 +102,8 @@ export class ConsumerGroup implements Group {
 
   /** The group and its members have about twice as many tables as those of a classic group. */
   get sizeBytes(): number {
-    const { members, elements, isEmpty } = this.#tables
-    const liveBytes =
-      2 * (LIVE_GROUP_BYTES + members.size * MEMBER_BYTES) + elements * ELEMENT_BYTES
+    const { members, topicBytes, isEmpty } = this.#tables
+    const liveBytes = 2 * (LIVE_GROUP_BYTES + members.size * MEMBER_BYTES) + topicBytes
     return EMPTY_GROUP_BYTES + this.groupId.length + (isEmpty ? 0 : liveBytes)
   }
 
@@ -254,7 +257,7 @@ export class ConsumerGroup implements Group {
     if (member === undefined) return
     const { instanceId, subscribedTopicRegex, serverAssignor, classicMemberMetadata } = member
     for (const name of member.subscribedTopicNames) this.#tables.topicNames.add(name, by)
-    this.#tables.elements += by * member.subscribedTopicNames.length
+    this.#tables.topicBytes += by * member.subscribedTopicNames.length * ELEMENT_BYTES
     if (subscribedTopicRegex) this.#tables.regexes.add(subscribedTopicRegex, by)
     if (serverAssignor !== null) this.#tables.assignorVotes.add(serverAssignor, by)
     if (classicMemberMetadata !== null) {
@@ -275,7 +278,7 @@ export class ConsumerGroup implements Group {
     for (const [topicId, partitions] of [...current.assigned, ...current.revoking]) {
       const owners = this.#tables.owners.get(topicId) ?? new Counts<number>()
       for (const partition of partitions.keys()) owners.add(partition, by)
-      this.#tables.elements += by * partitions.size
+      this.#tables.topicBytes += by * (TOPIC_BYTES + partitions.size * ELEMENT_BYTES)
       store(this.#tables.owners, topicId, owners.size === 0 ? null : owners)
     }
   }

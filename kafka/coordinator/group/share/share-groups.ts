@@ -22,7 +22,7 @@ import type {
 import { confirm } from '../../decision.ts'
 import { SHARE_STATE_BYTES } from '../../share/share-states.ts'
 import type { ClusterView } from '../cluster-view.ts'
-import type { AdmitMember } from '../group-sizes.ts'
+import { type AdmitMember, ELEMENT_BYTES } from '../group-sizes.ts'
 import { ASSIGNOR_NAME } from './assignor.ts'
 import { coordinatorFailure } from './failures.ts'
 import { ShareGroup, withTopics } from './share-group.ts'
@@ -74,7 +74,11 @@ export class ShareGroups implements ShareGroupsPort {
     const { admitMember, cluster, shardOf } = this.#deps
     const isNew = shardOf(groupId)?.state?.get(groupId) === undefined
     const count = topics.reduce((sum, name) => sum + (cluster.topic(name)?.partitionCount ?? 0), 0)
-    return admitMember(context, groupId, isNew ? count * SHARE_STATE_BYTES : 0)
+    return admitMember(
+      context,
+      groupId,
+      topics.length * ELEMENT_BYTES + (isNew ? count * SHARE_STATE_BYTES : 0),
+    )
   }
 
   describe(groupId: string): Promise<DescribedShareGroup | Failure> {

@@ -21,7 +21,7 @@ import { confirm, type Decision, response } from '../../decision.ts'
 import type { ShardPort } from '../../shard.ts'
 import { ScheduledTask } from '../../timers.ts'
 import type { GroupDirectory, GroupStore } from '../group.ts'
-import { LIVE_GROUP_BYTES, MEMBER_BYTES } from '../group-sizes.ts'
+import { ELEMENT_BYTES, LIVE_GROUP_BYTES, MEMBER_BYTES } from '../group-sizes.ts'
 import type { Client, GroupDeps } from '../options.ts'
 import type { GroupRecord } from '../records.ts'
 import { isShareGroupRecord, type MemberValue, type ShareGroupRecord } from './records.ts'
@@ -79,6 +79,8 @@ export class ShareStore implements GroupStore<ShareGroup> {
       if (record.value === null) group.assignments.delete(record.memberId)
       else group.assignments.set(record.memberId, record.value)
     } else {
+      const before = group.members.get(record.memberId)
+      this.sizeBytes += subscriptionBytes(record.value) - subscriptionBytes(before)
       if (record.value === null) group.members.delete(record.memberId)
       else group.members.set(record.memberId, record.value)
       if (this.#isActive) this.#renewSession(group, record.memberId)
@@ -231,7 +233,13 @@ export class ShareStore implements GroupStore<ShareGroup> {
 
 function sizeOf(group: ShareGroup | undefined): number {
   if (group === undefined) return 0
-  return LIVE_GROUP_BYTES + group.groupId.length + group.members.size * MEMBER_BYTES
+  const { groupId, members, topics } = group
+  const topicBytes = (members.size + 1) * topics.size * ELEMENT_BYTES
+  return LIVE_GROUP_BYTES + groupId.length + members.size * MEMBER_BYTES + topicBytes
+}
+
+function subscriptionBytes(member: MemberValue | null | undefined): number {
+  return (member?.subscribedTopicNames.length ?? 0) * ELEMENT_BYTES
 }
 
 function removal(group: ShareGroup, memberId: string): ShareGroupRecord[] {

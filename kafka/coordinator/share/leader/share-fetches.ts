@@ -25,6 +25,7 @@ import type {
 import type { RequestContext } from '../../../api/request-context.ts'
 import type { Failure } from '../../../api/spec.ts'
 import type { Member, ShareFetchesPort, ShareReader } from '../../../share-ports.ts'
+import type { AdmitState } from '../../../state-budget.ts'
 import { ScheduledTask } from '../../timers.ts'
 import { sizeOf } from '../state-batches.ts'
 import { parseAcknowledgements } from './acknowledgements.ts'
@@ -38,6 +39,7 @@ export interface ShareFetchesDeps extends LedPartitionsDeps {
   readonly sessionsMax: number
   /** `fetch.max.bytes` */
   readonly fetchBytesMax: number
+  readonly admitState?: AdmitState
 }
 
 type SessionRequest = ShareFetchRequest | ShareAcknowledgeRequest
@@ -50,6 +52,8 @@ const RESPONSE_BYTES_MAX = 4 * 1024 * 1024
 /** A session remembers partitions that this node does not know yet, but only this many. */
 const UNKNOWN_PARTITIONS_MAX = 1000
 const LIMIT_DELAY_MAX_MS = 1000
+/** The heap size of a partition in a session. */
+const SESSION_PARTITION_BYTES = 300
 
 export class ShareFetches implements ShareFetchesPort {
   readonly partitions: LedPartitions
@@ -64,6 +68,12 @@ export class ShareFetches implements ShareFetchesPort {
 
   get sessionCount(): number {
     return this.#sessions.size
+  }
+
+  get sizeBytes(): number {
+    let count = 0
+    for (const { partitions } of this.#sessions.values()) count += partitions.size
+    return this.partitions.sizeBytes + count * SESSION_PARTITION_BYTES
   }
 
   close(): void {
@@ -160,6 +170,14 @@ export class ShareFetches implements ShareFetchesPort {
     return results.toAcknowledgeResponse(lockDurationMs)
   }
 
+  /** Returns an error message if no session may be opened. */
+  #admit(context: RequestContext, { topics }: SessionRequest): string | undefined {
+    if (this.#sessions.size >= this.#deps.sessionsMax)
+      return 'The broker has reached group.share.max.share.sessions.'
+    const count = topics.reduce((sum, { partitions }) => sum + partitions.length, 0)
+    return this.#deps.admitState?.('members', context, count * SESSION_PARTITION_BYTES)
+  }
+
   /** Finds or opens the session, and advances its epoch. */
   #sessionOf(context: RequestContext, request: SessionRequest): ShareSession | Failure {
     const groupId = request.groupId ?? ''
@@ -171,10 +189,8 @@ export class ShareFetches implements ShareFetchesPort {
       const message = `Member ${memberId} has no share session on this broker.`
       return { errorCode: SHARE_SESSION_NOT_FOUND, message }
     }
-    if (known === undefined && this.#sessions.size >= this.#deps.sessionsMax) {
-      const message = 'The broker has reached group.share.max.share.sessions.'
-      return { errorCode: SHARE_SESSION_LIMIT_REACHED, message }
-    }
+    const message = known === undefined ? this.#admit(context, request) : undefined
+    if (message !== undefined) return { errorCode: SHARE_SESSION_LIMIT_REACHED, message }
     const session = known ?? new ShareSession(groupId, memberId, this.partitions)
     this.#sessions.set(name, session)
     if (epoch === OPEN_EPOCH) {
