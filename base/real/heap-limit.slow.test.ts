@@ -11,7 +11,7 @@ const PROGRAM = `
   async function report() {
     console.log(isFull())
     gc()
-    await setTimeout(50)
+    await setTimeout(50) // V8 reports the collection in a later task.
     console.log(isFull())
   }
   globalThis.kept = fill()

@@ -140,7 +140,7 @@ class History {
     const how = this.#random.pick(['stop', 'crash', 'old checkpoint', 'lost snapshots'])
     if (how === 'stop') await replica.done(replica.log.close())
     if (how === 'old checkpoint')
-      replica.recoveryPoint = this.#random.between(0, replica.recoveryPoint)
+      replica.recoveryPoint = this.#random.between(0, replica.recoveryPoint ?? 0)
     for (const name of how === 'lost snapshots' ? replica.files(/snapshot$/) : []) {
       if (this.#random.chance(0.7)) await replica.done(replica.disk.remove(`${DIRECTORY}/${name}`))
     }
