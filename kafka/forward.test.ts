@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { FORWARD_BYTES_MAX } from '../base/size-limits.ts'
-import { ZERO_UUID } from '../base/wire/schema.ts'
+import { defineApiSchema } from '../base/wire/api-schema.ts'
+import { int32, struct, ZERO_UUID } from '../base/wire/schema.ts'
 import { readLines } from '../base/wire/testing/golden.ts'
 import { alterPartition } from './api/56-alter-partition.ts'
 import { brokerHeartbeat } from './api/63-broker-heartbeat.ts'
@@ -13,6 +14,7 @@ import {
   encodeResponse,
   type ForwardErrorCode,
 } from './forward.ts'
+import { peerVersionOf } from './peer-versions.ts'
 
 interface GoldenMessage {
   readonly kind: 'request' | 'response'
@@ -21,9 +23,9 @@ interface GoldenMessage {
   readonly unknownTags?: readonly unknown[]
 }
 
-/** Returns the decoded golden messages of the latest version whose int64s fit in numbers. */
+/** Returns the decoded golden messages of the version between nodes whose int64s fit in numbers. */
 function samples(api: Api, kind: 'request' | 'response'): unknown[] {
-  const version = api.versions[1]
+  const version = peerVersionOf(api.name, 0)
   const codec = kind === 'request' ? api.requestCodec(version) : api.responseCodec(version)
   const file = `golden/${String(api.key).padStart(2, '0')}-${api.name}.jsonl`
   return readLines<GoldenMessage>(file)
@@ -58,20 +60,33 @@ describe('forwarded messages', () => {
       const responses = samples(api, 'response')
       assert.ok(requests.length > 0 && responses.length > 0)
       for (const request of requests) {
-        const decoded = decodeRequest(encodeRequest(api, request as never))
+        const decoded = decodeRequest(encodeRequest(api, request as never, 0))
         assert.equal(decoded.api, api)
-        assert.equal(decoded.version, api.versions[1])
+        assert.equal(decoded.version, peerVersionOf(api.name, 0))
         assert.deepEqual(decoded.request, request)
       }
       for (const response of responses) {
-        const bytes = encodeResponse(api, api.versions[1], response as never)
+        const bytes = encodeResponse(api, peerVersionOf(api.name, 0), response as never)
         assert.deepEqual(decodeResponse(api, bytes), response)
       }
     })
   }
 
+  it('keeps its bytes when an API gets a version, and rejects a field that peers lack', () => {
+    const request = struct({ ...brokerHeartbeat.request.fields, added: int32({ since: 3 }) })
+    const raised = defineApiSchema({ ...brokerHeartbeat, versions: [0, 3], request }) as never
+    assert.deepEqual(
+      encodeRequest(raised, HEARTBEAT, 5),
+      encodeRequest(brokerHeartbeat, HEARTBEAT, 5),
+    )
+    assert.throws(
+      () => encodeRequest(raised, { ...HEARTBEAT, added: 1 }, 5),
+      refuses('unsupported', /added .*odradek\.version/),
+    )
+  })
+
   it('fills in defaults', () => {
-    const { request } = decodeRequest(encodeRequest(brokerHeartbeat, HEARTBEAT))
+    const { request } = decodeRequest(encodeRequest(brokerHeartbeat, HEARTBEAT, 0))
     assert.deepEqual(request, {
       ...HEARTBEAT,
       brokerEpoch: -1,
@@ -81,7 +96,7 @@ describe('forwarded messages', () => {
   })
 
   it('responds in the version of an older node', () => {
-    const bytes = encodeRequest(alterPartition, { brokerId: 1, topics: [] })
+    const bytes = encodeRequest(alterPartition, { brokerId: 1, topics: [] }, 0)
     bytes.writeInt16BE(2, 2)
     const { version } = decodeRequest(bytes)
     assert.equal(version, 2)
@@ -100,7 +115,7 @@ describe('forwarded messages', () => {
   })
 
   it('rejects unknown APIs and versions with a clear error', () => {
-    const bytes = encodeRequest(brokerHeartbeat, HEARTBEAT)
+    const bytes = encodeRequest(brokerHeartbeat, HEARTBEAT, 0)
     bytes.writeInt16BE(3, 2)
     assert.throws(
       () => decodeRequest(bytes),
@@ -116,7 +131,7 @@ describe('forwarded messages', () => {
   })
 
   it('rejects truncated messages and trailing bytes', () => {
-    const request = encodeRequest(brokerHeartbeat, HEARTBEAT)
+    const request = encodeRequest(brokerHeartbeat, HEARTBEAT, 0)
     for (let end = 0; end < request.length; end++) {
       assert.throws(() => decodeRequest(request.subarray(0, end)), refuses('malformed', /./))
     }
@@ -138,7 +153,7 @@ describe('forwarded messages', () => {
     const topics = new Array(count).fill({ topicId: ZERO_UUID, partitions: [] })
     const isr = { brokerId: 1, topics }
     assert.throws(
-      () => encodeRequest(alterPartition, isr),
+      () => encodeRequest(alterPartition, isr, 0),
       refuses('too-large', /AlterPartition request of \d+ bytes/),
     )
     const large = Buffer.alloc(FORWARD_BYTES_MAX + 1)

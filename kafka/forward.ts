@@ -1,6 +1,6 @@
 /**
  * Encodes Kafka messages between nodes: client requests forwarded to the controller, and the
- * inter-broker APIs. Messages use the latest version that this release knows. Each starts with its
+ * inter-broker APIs. A request has the version in `peer-versions.ts`. Each message starts with its
  * API key and version, so a node of another release can decode it or reject it with a clear error.
  *
  * The format is an int16 key, an int16 version, and the message without a header. Incoming messages
@@ -12,12 +12,13 @@ import type { Infer, Struct, Written } from '../base/wire/schema.ts'
 import { Writer } from '../base/wire/writer.ts'
 import type { Api } from './api/define.ts'
 import { definitionOf } from './api/definitions.ts'
+import { peerVersionOf } from './peer-versions.ts'
 
 const PREFIX_BYTES = 4
 
 export type ForwardErrorCode =
   | 'unknown' // no such key
-  | 'unsupported' // a version that this release does not know
+  | 'unsupported' // a version that this release does not know, or a field that peers lack
   | 'malformed'
   | 'too-large'
 
@@ -38,14 +39,21 @@ export interface ForwardedRequest {
   readonly request: unknown
 }
 
-/** Throws ForwardError 'too-large'. */
+/** `level` is the cluster's `odradek.version`. Throws ForwardError 'too-large' or 'unsupported'. */
 export function encodeRequest<Q extends Struct, S extends Struct>(
   api: Api<Q, S>,
   request: Written<Q>,
+  level: number,
 ): Buffer {
-  const version = api.versions[1]
+  const version = peerVersionOf(api.name, level)
   const writer = begin(api.key, version)
-  api.requestCodec(version).write(writer, request)
+  try {
+    api.requestCodec(version).write(writer, request)
+  } catch (cause) {
+    if (!(cause instanceof WireError) || version === api.versions[1]) throw cause
+    const message = `${api.name}: ${cause.message}; upgrade all nodes, and raise odradek.version`
+    throw new ForwardError('unsupported', message, { cause })
+  }
   return finish(writer, `${api.name} request`)
 }
 

@@ -27,7 +27,7 @@ export function adminRequests(cluster: UserCluster): AdminRequests {
     timeoutMs: CHANGE_TIMEOUT_MS,
     async send(request) {
       const { to, api, newestVersion = Infinity, isChange } = request
-      const version = Math.min(api.versions[1], newestVersion)
+      const version = Math.min(cluster.versionOf(api), newestVersion)
       return cluster[isChange ? 'change' : 'read'](
         nodeOf(to),
         api,

@@ -6,6 +6,7 @@
  * comes from a `NodeQuery`, which the node that holds the state runs with the user's permissions.
  */
 
+import { assert } from '../../base/assert.ts'
 import { type Clock, delay } from '../../base/clock.ts'
 import type { Operation } from '../../base/security/acls.ts'
 import type { Subject } from '../../base/security/authorizer.ts'
@@ -22,7 +23,9 @@ import { responseHeaderBytes } from '../../base/wire/frame.ts'
 import { requestFrame } from '../../base/wire/request-frame.ts'
 import type { Infer, Struct, Written } from '../../base/wire/schema.ts'
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
+import { levelOfRecords } from '../../kafka/metadata/image/features.ts'
 import { leaderOf, type MetadataImage, type TopicImage } from '../../kafka/metadata/image/image.ts'
+import { peerVersionOf } from '../../kafka/peer-versions.ts'
 import type { NodeView } from '../../node/node-view.ts'
 import { KAFKA_SERVICE } from '../../node/relay/relay.ts'
 import { expectPermission, HttpError, kafkaError, unreachable } from '../server/errors.ts'
@@ -182,6 +185,11 @@ export class UserCluster {
     return { results, unreachableNodes: nodeUnion(nodeIds.filter((id) => !results.has(id))) }
   }
 
+  /** Returns the newest version of an API that every node knows. */
+  versionOf({ name }: { readonly name: string }): number {
+    return peerVersionOf(name, levelOfRecords(this.image))
+  }
+
   /** Sends a Kafka request that changes nothing. Throws HttpError if there is no response. */
   read<Q extends Struct, S extends Struct>(
     nodeId: number,
@@ -209,6 +217,7 @@ export class UserCluster {
     body: Written<Q>,
     isChange: boolean,
   ): Promise<Infer<S>> {
+    assert(version <= this.versionOf(api), `every node knows ${api.name} version ${version}`)
     const throttleKey = `${nodeId} ${api.key} ${this.user.principal}`
     await this.#waitForQuota(throttleKey)
     const frame = await this.node.relay.call({

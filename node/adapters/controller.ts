@@ -8,6 +8,7 @@ import {
   KAFKA_STORAGE_ERROR,
   REQUEST_TIMED_OUT,
   UNKNOWN_SERVER_ERROR,
+  UNSUPPORTED_VERSION,
 } from '../../base/wire/errors.ts'
 import type { Infer, Struct, Written } from '../../base/wire/schema.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
@@ -62,5 +63,6 @@ function errorCodeOf(error: unknown): number | undefined {
   if (error instanceof StorageError) return KAFKA_STORAGE_ERROR
   if (error instanceof ForwardFailure) return UNKNOWN_SERVER_ERROR
   if (error instanceof ForwardError && error.code === 'too-large') return INVALID_REQUEST
+  if (error instanceof ForwardError && error.code === 'unsupported') return UNSUPPORTED_VERSION
   return undefined
 }

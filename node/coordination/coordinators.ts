@@ -25,7 +25,7 @@ import type { Tables } from '../../kafka/coordinator/snapshots/table-store.ts'
 import { TRANSACTIONS_TOPIC } from '../../kafka/coordinator/transaction/records.ts'
 import { TransactionCoordinator } from '../../kafka/coordinator/transaction/transaction-coordinator.ts'
 import type { MetadataDelta } from '../../kafka/metadata/image/apply.ts'
-import { allowsTransactions } from '../../kafka/metadata/image/features.ts'
+import { allowsTransactions, levelOfRecords } from '../../kafka/metadata/image/features.ts'
 import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
 import type { AdmitState } from '../../kafka/state-budget.ts'
 import type { NodeTopics } from '../adapters/topics.ts'
@@ -139,6 +139,7 @@ export class Coordinators {
       logger,
       partitions,
       peer: (id) => member.mesh.peer(id),
+      level: () => levelOfRecords(partitions.image),
       addPartitions: (transaction) => this.transactions.addPartitions(OF_NODE, transaction),
       writeMarkers: (request) => markers.write(request),
     })

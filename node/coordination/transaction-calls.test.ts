@@ -49,6 +49,7 @@ function setUp() {
         },
         clock,
         logger,
+        level: () => 0,
         partitions: {
           topic: (name) => {
             if (state.isBehind && nodeId === 2 && name === 'orders') return undefined

@@ -74,6 +74,8 @@ export interface TransactionCallsDeps {
   readonly logger: Logger
   readonly partitions: Pick<Partitions, 'topic' | 'leader'>
   peer(nodeId: number): RpcPeer
+  /** Returns the cluster's `odradek.version`. */
+  level(): number
   /** Calls this node's transaction coordinator. */
   addPartitions(transaction: AddedTransaction): Promise<number>
   /** Writes markers to this node's partitions. */
@@ -326,7 +328,7 @@ export class TransactionCalls implements MarkerWriter {
     const { self, peer, logger } = this.#deps
     try {
       const hello = helloOf(self, nodeId)
-      const encoded = encodeRequest(api, request)
+      const encoded = encodeRequest(api, request, this.#deps.level())
       const bytes = transactRequest.encode({ hello, request: encoded, ...order })
       const reply = await peer(nodeId).call(CLUSTER_TRANSACT, bytes, RESPOND_WITHIN_MS)
       return decodeResponse(api, transactResponse.decode(reply).response as Buffer)

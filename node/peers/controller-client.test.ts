@@ -402,6 +402,6 @@ function refusalTests(scene: () => Scene): void {
 
 /** Builds a forwarded ListGroups request, which is not a controller API. */
 function groupsFrom({ node }: Seat) {
-  const request = encodeRequest(listGroups, { statesFilter: [], typesFilter: [] })
+  const request = encodeRequest(listGroups, { statesFilter: [], typesFilter: [] }, 0)
   return { hello: helloOf(node.self, 2), request }
 }

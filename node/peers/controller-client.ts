@@ -19,6 +19,7 @@ import { describeQuorum } from '../../kafka/api/55-describe-quorum.ts'
 import type { Api } from '../../kafka/api/define.ts'
 import type { Caller, ControllerPort } from '../../kafka/control.ts'
 import { decodeResponse, encodeRequest } from '../../kafka/forward.ts'
+import { levelOfRecords } from '../../kafka/metadata/image/features.ts'
 import { type MetadataQuorum, NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import { forwardRequest, forwardResponse, ProtocolError } from '../../proto/codecs.ts'
@@ -99,7 +100,7 @@ export class ControllerClient implements ControllerPort {
       cutOffDeadlineMs: clock.monotonicMs() + (caller === undefined ? Infinity : CUT_OFF_WAIT_MS),
       isRetry: false,
       message() {
-        message ??= messageOf(api, request, caller)
+        message ??= messageOf(api, request, caller, levelOfRecords(before))
         return message
       },
     }
@@ -209,9 +210,10 @@ function messageOf<Q extends Struct, S extends Struct>(
   api: Api<Q, S>,
   request: Infer<Q>,
   caller: Caller | undefined,
+  level: number,
 ): Partial<ForwardRequest> {
   return {
-    request: encodeRequest(api, request as Written<Q>),
+    request: encodeRequest(api, request as Written<Q>, level),
     ...(caller && {
       caller: {
         principal: caller.principal,

@@ -5,10 +5,13 @@
  *
  *   npm run release -- VERSION --draft    allows an unfinished changelog and uncommitted changes
  */
+
 import { createHash } from 'node:crypto'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { groupBy } from '../../base/group-by.ts'
+import { RECORDS_VERSION } from '../../kafka/metadata/image/features.ts'
+import { PEER_VERSIONS } from '../../kafka/peer-versions.ts'
 import { VERSION } from '../../node/version.ts'
 import { Outcomes, verdictOf } from '../ci/outcomes.ts'
 import { PARTS } from '../ci/parts.ts'
@@ -58,6 +61,9 @@ async function make(version: string): Promise<void> {
   writeFileSync(join(TARGET, bill), await billOfMaterials())
   const fixture = `${FIXTURES}/${version}.json.gz`
   await must(process.execPath, ['dist/chaos-tests/upgrade/make.js', fixture])
+  const peers = `chaos-tests/upgrade/peer-versions/${version}.json`
+  const recorded = { highestLevel: RECORDS_VERSION, table: PEER_VERSIONS }
+  writeFileSync(peers, `${JSON.stringify(recorded, null, 2)}\n`)
   const sums = [filename, bill].map((name) => {
     const sum = createHash('sha256')
       .update(readFileSync(join(TARGET, name)))
@@ -65,9 +71,9 @@ async function make(version: string): Promise<void> {
     return `${sum}  ${name}\n`
   })
   writeFileSync(join(TARGET, 'SHA256SUMS'), sums.join(''))
-  say(`dist/release: ${filename}, ${bill}, SHA256SUMS; ${fixture} is new`)
+  say(`dist/release: ${filename}, ${bill}, SHA256SUMS; ${fixture} and ${peers} are new`)
   say(
-    `next: git add ${fixture} && git commit, git tag v${version}, ` +
+    `next: git add ${fixture} ${peers} && git commit, git tag v${version}, ` +
       `npm publish dist/release/${filename}`,
   )
 }

@@ -7,6 +7,7 @@ import { UNSUPPORTED_VERSION } from '../../../base/wire/errors.ts'
 import { SCHEMA_REGISTRY_TOPIC } from '../../../base/wire/topic-names.ts'
 import { levelOfTopicSetting, TOPIC_SETTINGS } from '../../config/topic-settings.ts'
 import type { FeatureRange } from '../../control.ts'
+import { PEER_VERSIONS } from '../../peer-versions.ts'
 import { Unavailable } from '../../unavailable.ts'
 import { hasSealed } from '../security/secrets.ts'
 import { setsNamespace } from '../tier/store-claim.ts'
@@ -70,7 +71,7 @@ export const TICK_IDS_LEVEL = 5
 /** The level for a directory in the object store that is not named after the cluster ID. */
 const STORE_LEVEL = 5
 const MIRROR_LEVEL = 5
-const RECORDS_VERSION = Math.max(
+export const RECORDS_VERSION: number = Math.max(
   MIRROR_LEVEL,
   STORE_LEVEL,
   QUEUE_LEVEL,
@@ -79,6 +80,7 @@ const RECORDS_VERSION = Math.max(
   SEALED_LEVEL,
   SUCCESSOR_LEVEL,
   ...Object.values(RECORD_LEVELS),
+  ...Object.keys(PEER_VERSIONS).map(Number),
   ...TOPIC_SETTINGS.map(({ level }) => level),
 )
 
@@ -195,6 +197,6 @@ function levelOfRecord(record: MetadataRecord): number {
  * Returns the current level of RECORDS_FEATURE. A cluster that created users before the feature
  * existed is at level 1, because all its nodes already read user records.
  */
-function levelOfRecords({ features, loginSecret }: MetadataImage): number {
+export function levelOfRecords({ features, loginSecret }: MetadataImage): number {
   return features.get(RECORDS_FEATURE) ?? (loginSecret === undefined ? 0 : 1)
 }
