@@ -1,6 +1,6 @@
 /**
- * Compares every API and version with Kafka 4.3.1: versions, headers, fields, layouts, and
- * encodings in both directions.
+ * Compares every API and version with the release of Kafka in `kafka/testdata`: versions, headers,
+ * fields, layouts, and encodings in both directions.
  */
 import assert from 'node:assert/strict'
 import { compile } from '../../base/wire/compile.ts'
@@ -61,7 +61,7 @@ describe('golden messages', () => {
       [],
     )
   })
-  it('exist for every API, including unimplemented ones', () => {
+  it('exist for every API', () => {
     const files = listFiles('apis')
     for (const api of definitions) assert.ok(files.includes(`${fileOf(api)}.json`), api.name)
   })

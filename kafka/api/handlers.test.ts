@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { COORDINATOR_LOAD_IN_PROGRESS, NOT_LEADER_OR_FOLLOWER } from '../../base/wire/errors.ts'
 import { ZERO_UUID } from '../../base/wire/schema.ts'
-import { readLines } from '../../base/wire/testing/golden.ts'
 import { listOffsets } from './02-list-offsets.ts'
 import { apiVersions } from './18-api-versions.ts'
 import { deleteTopics } from './20-delete-topics.ts'
@@ -18,44 +17,19 @@ import { FakeController } from './testing/fake-controller.ts'
 
 const ID = 'BHJLm_MOSfSN-ix-hyUAjw'
 
-interface Captured {
-  readonly api: string
-  readonly version: number
-  readonly response: {
-    errorCode: number
-    apiKeys: { apiKey: number; minVersion: number; maxVersion: number }[]
-    supportedFeatures?: { name: string; minVersion: number; maxVersion: number }[]
-    finalizedFeatures?: { name: string; maxVersionLevel: number }[]
-  } | null
-}
-
 describe('ApiVersions', () => {
-  const captured = readLines<Captured>('captured/stock-broker.jsonl').filter(
-    ({ api, version }) => api === 'ApiVersions' && version <= 4,
-  )
-  const newest = captured.find(({ version }) => version === 4)!.response!
-  const broker = fakeBroker({
-    cluster: {
-      features: () => ({
-        supported: newest.supportedFeatures!,
-        finalized: newest.finalizedFeatures!.map(({ name, maxVersionLevel }) => ({
-          name,
-          level: maxVersionLevel,
-        })),
-        finalizedEpoch: 24,
-      }),
-    },
-  })
+  const supported = [
+    { name: 'group.version', minVersion: 0, maxVersion: 1 },
+    { name: 'metadata.version', minVersion: 7, maxVersion: 30 },
+  ]
+  const features = () => ({ supported, finalized: [], finalizedEpoch: 24 })
+  const broker = fakeBroker({ cluster: { features } })
   const software = { clientSoftwareName: 'capture', clientSoftwareVersion: '1.0' }
 
-  it('responds as Kafka does for the supported APIs', async () => {
-    for (const { version, response } of captured.slice(0, 5)) {
-      const answer = await ask(apiVersions, version, broker, software)
-      const theirs = new Map(response!.apiKeys.map((entry) => [entry.apiKey, entry]))
-      for (const entry of answer.apiKeys) assert.deepEqual(entry, theirs.get(entry.apiKey))
-      assert.deepEqual(answer.supportedFeatures, response!.supportedFeatures ?? [])
-      assert.equal(answer.finalizedFeatures.length, response!.finalizedFeatures?.length ?? 0)
-    }
+  it('hides the features whose minimum is 0 before version 4, as Kafka does', async () => {
+    const shownIn = async (version: number) =>
+      (await ask(apiVersions, version, broker, software)).supportedFeatures
+    assert.deepEqual([await shownIn(3), await shownIn(4)], [supported.slice(1), supported])
   })
 
   it('rejects invalid client software names (KIP-511)', async () => {

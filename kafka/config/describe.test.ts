@@ -25,11 +25,10 @@ interface KafkaSetting {
   mode?: string
   synonyms?: (string | { name: string; times: number })[]
   internal?: boolean
-  refuses?: string[]
 }
 
 const lines = (name: string) =>
-  readFileSync(new URL(`../../../kafka/config/testdata/${name}`, import.meta.url), 'utf8')
+  readFileSync(new URL(`../../../kafka/${name}`, import.meta.url), 'utf8')
     .trim()
     .split('\n')
     .map((line) => JSON.parse(line))
@@ -42,8 +41,8 @@ const TABLES: Record<string, readonly Setting[]> = {
   quota: QUOTA_SETTINGS,
 }
 
-const kafka = lines('kafka-settings.jsonl') as KafkaSetting[]
-const stock = lines('stock-configs.jsonl')
+const kafka = lines('testdata/settings.jsonl') as KafkaSetting[]
+const stock = lines('config/testdata/stock-configs.jsonl')
 
 /** The settings of the Kafka broker whose responses are in the test data. */
 const STOCK = {

@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict'
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { changesBetween, factsIn } from './changes.ts'
+
+const TESTDATA = fileURLToPath(new URL('../../../kafka/testdata/', import.meta.url))
+
+describe('tools/protocol/changes', () => {
+  it('reports a new version and its field, but not the fields that continue in it', () => {
+    const copy = mkdtempSync(join(tmpdir(), 'odradek-protocol-'))
+    try {
+      cpSync(TESTDATA, copy, { recursive: true })
+      const file = join(copy, 'apis/17-SaslHandshake.json')
+      const api = JSON.parse(readFileSync(file, 'utf8').replaceAll('"0-1"', '"0-2"'))
+      api.request.push({ name: 'added', type: 'bool', versions: '2' })
+      api.response.pop()
+      writeFileSync(file, JSON.stringify(api))
+      assert.deepEqual(changesBetween(factsIn(TESTDATA), factsIn(copy)), [
+        '~ API SaslHandshake stable=0-2 (was stable=0-1)',
+        '+ field SaslHandshakeRequest.added type=bool versions=2+',
+        '- field SaslHandshakeResponse.mechanisms',
+      ])
+    } finally {
+      rmSync(copy, { recursive: true })
+    }
+  })
+})
