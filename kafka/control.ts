@@ -284,7 +284,7 @@ export interface GroupsPort {
   /** Like `offsetCommit`, but the offsets take effect when the transaction commits. */
   txnOffsetCommit(
     context: RequestContext,
-    request: Omit<TxnOffsetCommitRequest, 'topics'> & Pick<OffsetCommitRequest, 'topics'>,
+    request: TxnOffsetCommitRequest,
   ): Promise<TxnOffsetCommitResponse>
   /** Takes `groups` with topic names (null `topics` means all), and responds in the same order. */
   offsetFetch(context: RequestContext, request: OffsetFetchRequest): Promise<OffsetFetchResponse>

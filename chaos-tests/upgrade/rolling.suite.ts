@@ -2,16 +2,23 @@
 
 import assert from 'node:assert/strict'
 import { readFileSync, rmSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { freePorts } from '../../base/testing/free-ports.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { connect, json, string, topic } from '../../libraries/client/client.ts'
 import { runCommand } from '../../tools/rig/command.ts'
+import { JavaProgram } from '../../tools/rig/java-program.ts'
 import { NumberedWriter } from '../../tools/rig/numbered-writer.ts'
 import { sleep, temporaryDirectory } from '../../tools/rig/processes.ts'
-import { PEER_RELEASES, RELEASES, type Release } from '../../tools/rig/releases.ts'
+import {
+  PEER_RELEASES,
+  PREVIOUS_RELEASE,
+  RELEASES,
+  type Release,
+} from '../../tools/rig/releases.ts'
 import { ServerGroup, waitUntilInSync } from '../../tools/rig/server-group.ts'
-import { prepareRelease, Unavailable } from '../../tools/rig/toolchains.ts'
+import { orSkip, prepareJava, prepareRelease, Unavailable } from '../../tools/rig/toolchains.ts'
 import {
   contentsOf,
   expectFirstUser,
@@ -70,6 +77,45 @@ async function startTraffic(brokers: string) {
     [Symbol.asyncDispose]() {
       void writer.stop()
       return client.close()
+    },
+  }
+}
+
+/** Sends numbers, which the current Java client copies, committing its offsets in transactions. */
+async function startJavaTraffic(brokers: string, classPath: string, directory: string) {
+  const client = await connect({ brokers, handleSignals: false, log: () => {} })
+  await client.admin.createTopics([numbers, copies], { partitions: 1 })
+  const sizes = ['1', '1000000', '10']
+  const copierArguments = [brokers, numbers.name, copies.name, ...sizes]
+  const copier = new JavaProgram('copier', dirname(classPath), 'Copier', copierArguments, {
+    directory,
+  })
+  copier.start()
+  const seen: number[] = []
+  await client.consume(copies, { group: 'reader' }, ({ value }) => seen.push(value!))
+  const writer = new NumberedWriter(
+    (value) => client.send(numbers, { key: 'k', value }),
+    () => sleep(PAUSE_MS),
+  )
+  const untilCopied = async (count: number) => {
+    await until('all are copied', () => seen.length >= count || !copier.isRunning, {
+      timeoutMs: LIMIT_MS,
+    })
+    assert.ok(copier.isRunning, copier.output)
+  }
+  await untilCopied(20)
+  return {
+    expectProgress: () => untilCopied(writer.count + 20),
+    async check() {
+      await writer.stop()
+      await untilCopied(writer.count)
+      const values = []
+      for await (const { value } of client.read(copies, { until: 'latest' })) values.push(value!)
+      assert.deepEqual(values, [...Array(writer.count).keys()])
+    },
+    async [Symbol.asyncDispose]() {
+      void writer.stop()
+      await Promise.all([copier.end('SIGKILL'), client.close()])
     },
   }
 }
@@ -142,6 +188,22 @@ describe('chaos-tests/upgrade: real processes', function () {
       await expectFirstUser(bootstrap, release.format)
     })
   }
+
+  it('upgrades and rolls back while Java commits offsets in transactions', async function () {
+    const classPath = await orSkip(this, prepareJava())
+    const { group, program } = await start(this, PREVIOUS_RELEASE)
+    await using traffic = await startJavaTraffic(group.bootstrap, classPath, store!)
+    for (const next of [undefined, program]) {
+      for (const node of group.nodes) {
+        await node.stop()
+        node.options.program = next
+        await node.start()
+        await untilInSync(group)
+        await traffic.expectProgress()
+      }
+    }
+    await traffic.check()
+  })
 
   for (const release of RELEASES.filter((one) => !PEER_RELEASES.includes(one))) {
     it(`reports a peer that runs ${release.name}`, async function () {

@@ -30,29 +30,43 @@ export const offsetCommit = defineApi(schema, {
       },
     ],
   },
-  async handle(context, request) {
-    const { data, groups } = context.broker
-    const screened = request.topics.map((asked) => screen(data, asked))
-    const topics = screened.flatMap(({ accepted }) => (accepted === undefined ? [] : [accepted]))
-    if (topics.length === 0) {
-      return { topics: screened.map((topic) => answer(topic, undefined)) }
-    }
-    const response = await groups.offsetCommit(context, { ...request, topics })
-    if (request.memberId === '') auditReplay(context.permissions, request.groupId, topics, response)
-    const committed = new Map(response.topics.map((topic) => [topic.name, topic.partitions]))
-    return {
-      ...response,
-      topics: screened.map((topic) => answer(topic, committed.get(topic.accepted?.name))),
-    }
-  },
-  errorResponse: (_context, { topics }, { errorCode }) => ({
+  handle: (context, request) =>
+    commitExisting(context.broker.data, request, async (topics) => {
+      const response = await context.broker.groups.offsetCommit(context, { ...request, topics })
+      if (request.memberId === '')
+        auditReplay(context.permissions, request.groupId, topics, response)
+      return response
+    }),
+  errorResponse: (_context, request, { errorCode }) => failAll(request, errorCode),
+})
+
+type Commit = Pick<OffsetCommitRequest, 'topics'>
+
+/** Passes the partitions that exist to `commit`, and responds for all that were requested. */
+export async function commitExisting(
+  data: DataPort,
+  request: Commit,
+  commit: (topics: RequestedTopic[]) => Promise<OffsetCommitResponse>,
+): Promise<OffsetCommitResponse> {
+  const screened = request.topics.map((asked) => screen(data, asked))
+  const topics = screened.flatMap(({ accepted }) => accepted ?? [])
+  const response = topics.length === 0 ? undefined : await commit(topics)
+  const committed = new Map(response?.topics.map((topic) => [topic.name, topic.partitions]))
+  return {
+    ...response,
+    topics: screened.map((topic) => answer(topic, committed.get(topic.accepted?.name))),
+  }
+}
+
+export function failAll({ topics }: Commit, errorCode: number): OffsetCommitResponse {
+  return {
     topics: topics.map(({ name, topicId, partitions }) => ({
       name,
       topicId,
       partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })),
     })),
-  }),
-})
+  }
+}
 
 type RequestedTopic = OffsetCommitRequest['topics'][number]
 type ResponseTopic = OffsetCommitResponse['topics'][number]
@@ -83,7 +97,7 @@ function auditReplay(
 }
 
 /** Filters out partitions that do not exist and offsets beyond 2^53. */
-export function screen(data: DataPort, asked: RequestedTopic): ScreenedTopic {
+function screen(data: DataPort, asked: RequestedTopic): ScreenedTopic {
   const isById = asked.topicId !== ZERO_UUID
   const topic = isById ? data.topicById(asked.topicId) : data.topic(asked.name)
   const errors = asked.partitions.map(({ partitionIndex, committedOffset }) => {
@@ -103,7 +117,7 @@ export function screen(data: DataPort, asked: RequestedTopic): ScreenedTopic {
 }
 
 /** Builds the topic's response, with partitions in request order. */
-export function answer(
+function answer(
   { asked, errors }: ScreenedTopic,
   committed: ResponseTopic['partitions'] = [],
 ): ResponseTopic {

@@ -1,5 +1,5 @@
 /** The handler and required ACLs of ApiVersions. */
-import { INVALID_REQUEST, NONE } from '../../base/wire/errors.ts'
+import { INVALID_REQUEST, NONE, REBOOTSTRAP_REQUIRED } from '../../base/wire/errors.ts'
 import { apiVersions as schema } from '../../base/wire/messages/18-api-versions.ts'
 import type { Infer } from '../../base/wire/schema.ts'
 import { defineApi, type RequestContext } from './define.ts'
@@ -24,11 +24,17 @@ export const apiVersions = defineApi(schema, {
   requiredAcls: 'anybody',
   handle(context, request) {
     const { apiVersion } = context
-    const { clientSoftwareName, clientSoftwareVersion } = request
-    if (apiVersion >= 3 && !(isSoftware(clientSoftwareName) && isSoftware(clientSoftwareVersion))) {
+    const { clientSoftwareName, clientSoftwareVersion, clusterId, nodeId } = request
+    const isNamed = isSoftware(clientSoftwareName) && isSoftware(clientSoftwareVersion)
+    if ((apiVersion >= 3 && !isNamed) || (clusterId === null) !== (nodeId === -1)) {
       return { errorCode: INVALID_REQUEST, apiKeys: [] }
     }
-    const features = context.broker.cluster.features()
+    const { cluster } = context.broker
+    // The address that the client has for a node now belongs to another one (KIP-1242).
+    if (clusterId !== null && (clusterId !== cluster.clusterId || nodeId !== cluster.nodeId)) {
+      return { errorCode: REBOOTSTRAP_REQUIRED, apiKeys: [] }
+    }
+    const features = cluster.features()
     return {
       errorCode: NONE,
       apiKeys: context.apis.map(({ key, advertised: [minVersion, maxVersion] }) => ({

@@ -14,7 +14,7 @@ export const deleteGroups = defineApi(schema, {
   },
   handle: (context, request) => context.broker.groups.deleteGroups(context, request),
   portions: { list: 'groupsNames', results: 'results', duplicates: 'dropped' },
-  errorResponse: (_context, { groupsNames }, { errorCode }) => ({
-    results: groupsNames.map((groupId) => ({ groupId, errorCode })),
+  errorResponse: (_context, { groupsNames }, { errorCode, message: errorMessage }) => ({
+    results: groupsNames.map((groupId) => ({ groupId, errorCode, errorMessage })),
   }),
 })

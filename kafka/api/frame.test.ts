@@ -1,6 +1,7 @@
 /** Compares headers and frames with those that Kafka writes. */
 
 import assert from 'node:assert/strict'
+import { compile } from '../../base/wire/compile.ts'
 import { FrameHeader, responseHeaderBytes, writeResponseHeader } from '../../base/wire/frame.ts'
 import { requestHeaderCodecs } from '../../base/wire/header.ts'
 import { readLines } from '../../base/wire/testing/golden.ts'
@@ -65,7 +66,9 @@ describe('frames', () => {
       )
       assert.equal(api.requestHeaderVersion(frame.version), frame.headerVersion)
       if (frame.headerVersion === 2) header.skipTags(bytes, bytes.length)
-      api.requestCodec(frame.version).validate(bytes, header.position, bytes.length)
+      const { version } = frame
+      const options = { version, isFlexible: api.isFlexible(version), isLossless: true }
+      compile(api.request, options).validate(bytes, header.position, bytes.length)
       count++
     }
     assert.ok(count > 50)

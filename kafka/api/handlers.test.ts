@@ -1,6 +1,10 @@
 /** Tests handlers: their validation, their broker calls and their responses in old versions. */
 import assert from 'node:assert/strict'
-import { COORDINATOR_LOAD_IN_PROGRESS, NOT_LEADER_OR_FOLLOWER } from '../../base/wire/errors.ts'
+import {
+  COORDINATOR_LOAD_IN_PROGRESS,
+  errorName,
+  NOT_LEADER_OR_FOLLOWER,
+} from '../../base/wire/errors.ts'
 import { ZERO_UUID } from '../../base/wire/schema.ts'
 import { listOffsets } from './02-list-offsets.ts'
 import { apiVersions } from './18-api-versions.ts'
@@ -23,13 +27,23 @@ describe('ApiVersions', () => {
     { name: 'metadata.version', minVersion: 7, maxVersion: 30 },
   ]
   const features = () => ({ supported, finalized: [], finalizedEpoch: 24 })
-  const broker = fakeBroker({ cluster: { features } })
+  const broker = fakeBroker({ cluster: { features, clusterId: 'ours', nodeId: 1 } })
   const software = { clientSoftwareName: 'capture', clientSoftwareVersion: '1.0' }
 
   it('hides the features whose minimum is 0 before version 4, as Kafka does', async () => {
     const shownIn = async (version: number) =>
       (await ask(apiVersions, version, broker, software)).supportedFeatures
     assert.deepEqual([await shownIn(3), await shownIn(4)], [supported.slice(1), supported])
+  })
+
+  it('tells a client that it has reached another node or cluster (KIP-1242)', async () => {
+    const errorFor = async (clusterId: string | null, nodeId: number) =>
+      errorName((await ask(apiVersions, 5, broker, { ...software, clusterId, nodeId })).errorCode)
+    assert.deepEqual([await errorFor('ours', 1), await errorFor(null, -1)], ['NONE', 'NONE'])
+    assert.equal(await errorFor('ours', 2), 'REBOOTSTRAP_REQUIRED')
+    assert.equal(await errorFor('other', 1), 'REBOOTSTRAP_REQUIRED')
+    assert.equal(await errorFor('ours', -1), 'INVALID_REQUEST')
+    assert.equal(await errorFor(null, 1), 'INVALID_REQUEST')
   })
 
   it('rejects invalid client software names (KIP-511)', async () => {

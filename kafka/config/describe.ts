@@ -111,7 +111,8 @@ export function describeGroup(
   settings: Settings,
   names: WantedNames,
 ): DescribedSetting[] {
-  return wanted(GROUP_SETTINGS, names).map((setting) => {
+  const shown = GROUP_SETTINGS.filter(({ isInternal, name }) => !isInternal || overrides.has(name))
+  return wanted(shown, names).map((setting) => {
     const synonym = setting.synonyms[0]?.name
     const inherited =
       synonym === undefined

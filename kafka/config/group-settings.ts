@@ -1,5 +1,14 @@
 /** Per-group settings. Their defaults come from the corresponding broker settings. */
-import { bool, CLUSTER, int, list, long, type Setting, text } from './definition.ts'
+import {
+  bool,
+  CLUSTER,
+  int,
+  list,
+  long,
+  type Setting,
+  text,
+  type UndocumentedSetting,
+} from './definition.ts'
 import {
   atLeast,
   between,
@@ -12,6 +21,19 @@ import {
 export const MAX_WAIT = 'lag.max.wait.ms'
 /** A minute more than Kafka's default `max.poll.interval.ms`, which one batch may take. */
 export const MAX_WAIT_DEFAULT_MS = 360_000
+
+/** Each has a broker setting that differs only in the prefix `group.` of its name. */
+function withoutEffect(
+  reason: string,
+  isInternal: boolean,
+  settings: UndocumentedSetting[],
+): Setting[] {
+  return settings
+    .map((one) => one.hasNoEffect(reason))
+    .map((one) => ({ ...one, isInternal, synonyms: [{ name: `group.${one.name}`, times: 1 }] }))
+}
+
+const NO_STREAMS = 'streams groups are not supported.'
 
 export const GROUP_SETTINGS: readonly Setting[] = [
   int('consumer.assignment.interval.ms', 1000, atLeast(0), CLUSTER).is(
@@ -109,24 +131,25 @@ export const GROUP_SETTINGS: readonly Setting[] = [
       '`share.delivery.count.limit` can be from 1 to 25. `odradek/queue` sets this, and other ' +
       "consumers get at least the group's own delivery limit.",
   ),
-  int('streams.assignment.interval.ms', 1000, atLeast(0), CLUSTER).hasNoEffect(
-    'streams groups are not supported.',
-    { synonyms: ['group.streams.assignment.interval.ms'] },
-  ),
-  int('streams.heartbeat.interval.ms', 5000, atLeast(1), CLUSTER).hasNoEffect(
-    'streams groups are not supported.',
-    { synonyms: ['group.streams.heartbeat.interval.ms'] },
-  ),
-  int('streams.initial.rebalance.delay.ms', 3000, atLeast(0), CLUSTER).hasNoEffect(
-    'streams groups are not supported.',
-    { synonyms: ['group.streams.initial.rebalance.delay.ms'] },
-  ),
-  int('streams.num.standby.replicas', 0, atLeast(0), CLUSTER).hasNoEffect(
-    'streams groups are not supported.',
-    { synonyms: ['group.streams.num.standby.replicas'] },
-  ),
-  int('streams.session.timeout.ms', 45_000, atLeast(1), CLUSTER).hasNoEffect(
-    'streams groups are not supported.',
-    { synonyms: ['group.streams.session.timeout.ms'] },
-  ),
+  ...withoutEffect('a node does this work on its one event loop.', true, [
+    bool('consumer.assignor.offload.enable', true, null, CLUSTER),
+    bool('share.assignor.offload.enable', true, null, CLUSTER),
+  ]),
+  ...withoutEffect(NO_STREAMS, false, [
+    int('streams.assignment.interval.ms', 1000, atLeast(0), CLUSTER),
+    int('streams.heartbeat.interval.ms', 5000, atLeast(1), CLUSTER),
+    int('streams.initial.rebalance.delay.ms', 3000, atLeast(0), CLUSTER),
+    int('streams.num.standby.replicas', 0, atLeast(0), CLUSTER),
+    list('streams.rack.aware.assignment.tags', '', null, CLUSTER),
+    int('streams.session.timeout.ms', 45_000, atLeast(1), CLUSTER),
+  ]),
+  ...withoutEffect(NO_STREAMS, true, [
+    long('streams.acceptable.recovery.lag', 10_000, atLeast(0), CLUSTER),
+    bool('streams.assignor.offload.enable', true, null, CLUSTER),
+    int('streams.num.warmup.replicas', 2, atLeast(0), CLUSTER),
+    int('streams.task.offset.interval.ms', 60_000, atLeast(1), CLUSTER),
+  ]),
+  text('streams.assignor.name', null, null, CLUSTER).hasNoEffect(NO_STREAMS, {
+    synonyms: ['group.streams.assignors'],
+  }),
 ]

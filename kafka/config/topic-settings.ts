@@ -123,6 +123,18 @@ const KAFKA_TOPIC_SETTINGS: readonly TopicSetting[] = [
   bool('preallocate', false, null, { level: 0, broker: 'log.preallocate' }).hasNoEffect(
     'segment files are not preallocated.',
   ),
+  long('remote.copy.lag.bytes', -1, atLeast(-1), {
+    level: 0,
+    broker: 'log.remote.copy.lag.bytes',
+  }).hasNoEffect('uploads to the tier are not postponed.'),
+  long('remote.copy.lag.ms', 0, atLeast(-1), {
+    level: 0,
+    broker: 'log.remote.copy.lag.ms',
+  }).hasNoEffect('uploads to the tier are not postponed.'),
+  int('max.decompressed.message.bytes', 2_147_483_639, between(1, 2_147_483_639), {
+    level: 0,
+    broker: 'max.decompressed.message.bytes',
+  }).hasNoEffect('a batch may decompress to 32 MiB plus twice `max.message.bytes`.'),
   bool('remote.log.copy.disable', false, null, { level: 0 }).is(
     'Whether a tiered topic uploads no more records. Those in its tier stay readable.',
   ),

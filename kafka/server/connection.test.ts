@@ -291,7 +291,7 @@ describe('kafka/server/connection', () => {
 
   describe('versions', () => {
     it('responds to an unknown ApiVersions version with error 35 in version 0', () => {
-      for (const version of [5, 99, -1]) {
+      for (const version of [6, 99, -1]) {
         const bytes = frame(apiVersions, 4, 7, { clientSoftwareName: 'x' })
         bytes.writeInt16BE(version, 6)
         client.connection.send(bytes)
@@ -300,7 +300,7 @@ describe('kafka/server/connection', () => {
         assert.equal(correlationId, 7)
         const { errorCode, apiKeys } = body as { errorCode: number; apiKeys: unknown }
         assert.equal(errorCode, 35)
-        assert.deepEqual(apiKeys, [{ apiKey: 18, minVersion: 0, maxVersion: 4 }])
+        assert.deepEqual(apiKeys, [{ apiKey: 18, minVersion: 0, maxVersion: 5 }])
       }
     })
 

@@ -196,7 +196,7 @@ export class Cluster {
   }
 
   #learn(answer: ClusterMetadata): void {
-    this.#nodes.replace(answer.brokers)
+    this.#nodes.replace(answer.brokers, answer.clusterId)
     this.#controllerId = answer.controllerId
     for (const topic of answer.topics) {
       const { name, errorCode } = topic

@@ -13,6 +13,7 @@ import type { PasswordMechanism, ScramMechanism } from '../../base/security/mech
 import { ScramClient, ScramKeys } from '../../base/security/scram-client.ts'
 import { TokenSourceError } from '../../base/security/token-source.ts'
 import type { ApiSchema } from '../../base/wire/api-schema.ts'
+import { REBOOTSTRAP_REQUIRED, UNSUPPORTED_VERSION } from '../../base/wire/errors.ts'
 import { saslHandshake } from '../../base/wire/messages/17-sasl-handshake.ts'
 import { apiVersions } from '../../base/wire/messages/18-api-versions.ts'
 import { saslAuthenticate } from '../../base/wire/messages/36-sasl-authenticate.ts'
@@ -20,7 +21,7 @@ import { requestFrame } from '../../base/wire/request-frame.ts'
 import type { Infer, Struct, Written } from '../../base/wire/schema.ts'
 import { Writer } from '../../base/wire/writer.ts'
 import { certificateProblem } from './certificate-problem.ts'
-import { ClientError } from './errors.ts'
+import { ClientError, WrongNodeError } from './errors.ts'
 
 export interface ClientDeps {
   readonly network: Network
@@ -46,9 +47,16 @@ export interface PasswordLogin {
   readonly random: Random
 }
 
+export interface NodeIdentity {
+  readonly clusterId: string
+  readonly nodeId: number
+}
+
 export interface ConnectOptions {
   readonly host: string
   readonly port: number
+  /** The node that the address should lead to. Any other rejects the connection (KIP-1242). */
+  readonly intended?: NodeIdentity | undefined
   readonly clientId: string
   readonly timeoutMs: number
   readonly newestVersions?: NewestVersions | undefined
@@ -92,6 +100,8 @@ const LATE_MS = 100
 const RESPONSE_BYTES_MAX = 256 * 1024 * 1024
 /** A larger request buffer is not kept for the next request. */
 const KEPT_BYTES_MAX = 4 * 1024 * 1024
+/** The version of ApiVersions that can name the intended node. */
+const IDENTITY_SINCE = 5
 const SOFTWARE = { clientSoftwareName: 'odradek', clientSoftwareVersion: '0.6.0' }
 
 export class BrokerConnection implements ConnectionHandler {
@@ -139,7 +149,7 @@ export class BrokerConnection implements ConnectionHandler {
       throw new ClientError('unreachable', message, { cause: error })
     }
     try {
-      await self.#negotiate(timeoutMs)
+      await self.#negotiate(timeoutMs, options.intended)
       if (options.login !== undefined)
         await self.#authenticate(options.login, timeoutMs, options.keys)
     } catch (error) {
@@ -151,6 +161,11 @@ export class BrokerConnection implements ConnectionHandler {
 
   get isOpen(): boolean {
     return this.#closed === undefined
+  }
+
+  /** True if the broker would have rejected a wrong `ConnectOptions.intended`. */
+  get checksIdentity(): boolean {
+    return (this.#versions.get(apiVersions.key)?.[1] ?? 0) >= IDENTITY_SINCE
   }
 
   /** Returns true if the broker supports any version of this API. */
@@ -248,14 +263,26 @@ export class BrokerConnection implements ConnectionHandler {
     this.#fail(error)
   }
 
-  async #negotiate(timeoutMs: number): Promise<void> {
-    let answer = await this.#askVersions(apiVersions.versions[1], timeoutMs)
-    // A broker that does not support this version responds in v0 with UNSUPPORTED_VERSION (35).
-    if (answer.readInt16BE(4) === 35) answer = await this.#askVersions(0, timeoutMs)
-    const version = this.#versionsVersion
-    for (const { apiKey, minVersion, maxVersion } of apiVersions
-      .responseCodec(version)
-      .decode(answer, 4).apiKeys) {
+  async #negotiate(timeoutMs: number, intended: NodeIdentity | undefined): Promise<void> {
+    const ask = (version: number) =>
+      this.#exchange(apiVersions, version, { ...SOFTWARE, ...intended }, timeoutMs)
+    const decode = (version: number, bytes: Buffer) =>
+      apiVersions.responseCodec(version).decode(bytes, 4)
+    // Older brokers would reject the version that names a node, which costs a round trip.
+    let version = intended === undefined ? IDENTITY_SINCE - 1 : IDENTITY_SINCE
+    let answer = await ask(version)
+    if (answer.readInt16BE(4) === UNSUPPORTED_VERSION) {
+      // Such a response has version 0, and lists the versions of ApiVersions since Kafka 2.4.
+      const theirs = [...decode(0, answer).apiKeys].find(({ apiKey }) => apiKey === apiVersions.key)
+      version = Math.min(version, theirs?.maxVersion ?? 0)
+      answer = await ask(version)
+    }
+    const { errorCode, apiKeys } = decode(version, answer)
+    if (errorCode === REBOOTSTRAP_REQUIRED) {
+      const name = `node ${intended?.nodeId} of cluster ${intended?.clusterId}`
+      throw new WrongNodeError('unreachable', `${this.address} does not lead to ${name}`)
+    }
+    for (const { apiKey, minVersion, maxVersion } of apiKeys) {
       const newest = Math.min(maxVersion, this.#newestVersions?.get(apiKey) ?? maxVersion)
       if (newest >= minVersion) this.#versions.set(apiKey, [minVersion, newest])
     }
@@ -339,13 +366,6 @@ export class BrokerConnection implements ConnectionHandler {
     const scram = new ScramClient(login, (count) => login.random.bytes(count), keys)
     const isProved = scram.isProof(await tell(await scram.last(await tell(scram.first()))))
     if (!isProved) throw new ClientError('denied', 'the SCRAM signature of the broker is invalid')
-  }
-
-  #versionsVersion = 0
-
-  #askVersions(version: number, timeoutMs: number): Promise<Buffer> {
-    this.#versionsVersion = version
-    return this.#exchange(apiVersions, version, version >= 3 ? SOFTWARE : {}, timeoutMs)
   }
 
   #exchange<Q extends Struct, S extends Struct>(

@@ -65,6 +65,9 @@ export class ClientError extends Error {
 /** None of the known addresses has accepted a connection. */
 export class NoBrokerError extends ClientError {}
 
+/** The address of a node now belongs to another node or cluster. */
+export class WrongNodeError extends ClientError {}
+
 export function deliveryTimedOut(): ClientError {
   return new ClientError('timeout', 'the brokers did not respond within the delivery timeout')
 }

@@ -123,7 +123,10 @@ export class Majority {
     const isolated = [[address, own] as const, ...views].filter(([, one]) =>
       isBehind(one, majority),
     )
-    this.#nodes.replace(majority.brokers.filter(({ isFenced }) => !isFenced).map(nodeOf))
+    this.#nodes.replace(
+      majority.brokers.filter(({ isFenced }) => !isFenced).map(nodeOf),
+      majority.clusterId,
+    )
     this.#nodes.avoid(isolated.map(([one]) => one))
     // During an election, one node learns of the leader before another. That one is not fenced.
     const fenced = majority.brokers.filter(({ isFenced }) => isFenced).map(hostPort)

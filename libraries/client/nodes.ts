@@ -15,7 +15,7 @@ import {
   type OnResponse,
   type SaslCredentials,
 } from './connection.ts'
-import { ClientError, NoBrokerError } from './errors.ts'
+import { ClientError, NoBrokerError, WrongNodeError } from './errors.ts'
 
 export interface NodesOptions {
   /** 'host:port', tried in order. */
@@ -54,6 +54,9 @@ export class Nodes {
   readonly #keys = new ScramKeys()
   /** The duration of the slowest recent response from any node, and when it arrived. */
   #slowest = { tookMs: 0, atMs: 0 }
+  #clusterId: string | null = null
+  /** True if the last node that was connected to can check a connection's intended node. */
+  #checksIdentity = false
   #lastAddress = ''
   #isClosed = false
   /** True if any node has ever responded. If none has, the addresses may be wrong. */
@@ -67,8 +70,12 @@ export class Nodes {
   }
 
   /** Replaces the known nodes. */
-  replace(nodes: readonly { nodeId: number; host: string; port: number }[]): void {
+  replace(
+    nodes: readonly { nodeId: number; host: string; port: number }[],
+    clusterId: string | null,
+  ): void {
     if (nodes.length === 0) return
+    this.#clusterId = clusterId
     this.#addresses.clear()
     for (const node of nodes) this.learn(node)
   }
@@ -81,6 +88,8 @@ export class Nodes {
   learnFrom(other: Nodes): void {
     for (const [nodeId, address] of other.#addresses) this.#addresses.set(nodeId, address)
     for (const [address, count] of other.#failures) this.#failures.set(address, count)
+    this.#clusterId = other.#clusterId
+    this.#checksIdentity = other.#checksIdentity
     this.#slowest = other.#slowest
     this.wasReached = other.wasReached
   }
@@ -125,6 +134,10 @@ export class Nodes {
         if (this.#isClosed || (error as Error).cause instanceof TokenSourceError) throw error
         const code = error instanceof ClientError ? error.code : undefined
         if (code === 'timeout') slow ??= address
+        // If no known node is left, the client starts over from its bootstrap addresses.
+        if (error instanceof WrongNodeError && this.#options.bootstrap.includes(address)) {
+          candidates.push(address)
+        }
         // If the last one is down, a node that was merely slow gets the full timeout instead.
         if (isLastTry && at === lastAt && code === 'unreachable' && slow) candidates.push(slow)
         // The failure of a node that is listening says more than a refused connection.
@@ -146,7 +159,7 @@ export class Nodes {
         new ClientError('unreachable', `node ${nodeId} is not in the cluster metadata`),
       )
     }
-    return this.#connect(address, lane)
+    return this.#connect(address, lane, false, nodeId)
   }
 
   /** Deprioritizes the node that `any` last returned, which may be partitioned from the others. */
@@ -221,6 +234,10 @@ export class Nodes {
     )
   }
 
+  #nodeAt(address: string): number | undefined {
+    return [...this.#addresses].find(([, known]) => known === address)?.[0]
+  }
+
   #failuresOf(address: string): number {
     return this.#failures.get(address) ?? 0
   }
@@ -236,13 +253,21 @@ export class Nodes {
     return Math.min(attemptTimeoutMs, this.#options.timeoutMs)
   }
 
-  #connect(address: string, lane: string, isLastTry = false): Promise<BrokerConnection> {
+  #connect(
+    address: string,
+    lane: string,
+    isLastTry: boolean,
+    nodeId?: number,
+  ): Promise<BrokerConnection> {
     if (this.#isClosed) return Promise.reject(new ClientError('closed', 'the client is closed'))
     const key = `${address} ${lane}`
     const known = this.#places.get(key)
     if (known !== undefined && known.connection?.isOpen !== false) return known.made
     const timeoutMs = isLastTry ? this.#options.timeoutMs : this.#timeoutMs(address)
-    const place: ConnectionSlot = { made: this.#open(address, timeoutMs), connection: undefined }
+    const place: ConnectionSlot = {
+      made: this.#open(address, timeoutMs, nodeId),
+      connection: undefined,
+    }
     this.#places.set(key, place)
     place.made.then(
       (connection) => {
@@ -255,11 +280,18 @@ export class Nodes {
     return place.made
   }
 
-  async #open(address: string, timeoutMs: number): Promise<BrokerConnection> {
+  async #open(
+    address: string,
+    timeoutMs: number,
+    nodeId = this.#nodeAt(address),
+  ): Promise<BrokerConnection> {
+    const clusterId = this.#checksIdentity ? this.#clusterId : null
+    const intended = clusterId && nodeId !== undefined ? { clusterId, nodeId } : undefined
     const startMs = this.#deps.clock.monotonicMs()
     try {
       const connection = await BrokerConnection.connect(this.#deps, {
         ...splitAddress(address),
+        intended,
         clientId: this.#options.clientId,
         timeoutMs,
         newestVersions: this.#options.newestVersions,
@@ -269,8 +301,13 @@ export class Nodes {
       })
       this.timed(startMs)
       this.wasReached = true
+      this.#checksIdentity = connection.checksIdentity
       return connection
     } catch (error) {
+      // The next metadata has the node's new address.
+      if (error instanceof WrongNodeError && this.#addresses.get(nodeId!) === address) {
+        this.#addresses.delete(nodeId!)
+      }
       this.#fail(address)
       throw error
     }

@@ -187,7 +187,7 @@ export class TransactionalProducer {
     const body = {
       ...producer,
       groupId: member.group,
-      generationId: member.generation,
+      generationIdOrMemberEpoch: member.generation,
       memberId: member.memberId,
       groupInstanceId: member.instanceId ?? null,
       topics: commitTopicsOf(positions.map((one) => ({ metadata: member.metadata ?? '', ...one }))),

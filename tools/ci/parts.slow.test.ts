@@ -13,6 +13,7 @@ const OTHER_SCRIPTS: Readonly<Record<string, string>> = {
   coverage: 'repeats `npm test`, and has no threshold',
   sbom: 'prints a file',
   'docs:write': 'changes the manual',
+  protocol: 'rewrites the test data from a release of Kafka',
   release: 'writes a release',
   bench: 'measures, and has no threshold',
   mutate: 'lists mutants for a maintainer to judge',

@@ -14,6 +14,7 @@ import { realClock } from '../../base/real/clock.ts'
 import { realRandom } from '../../base/real/random.ts'
 import { makeAuthority, makeCertificate } from '../../base/security/certificate-maker.ts'
 import { freePorts } from '../../base/testing/free-ports.ts'
+import { JAVA } from '../rig/jdk.ts'
 import { type ServerProcess, sleep, startServer } from '../rig/processes.ts'
 import {
   COMPAT_SOURCES,
@@ -236,7 +237,7 @@ async function javaTool(stage: Stage, name: string, words: readonly string[]): P
   const allowed = `-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=${token}`
   const flags = ['-XX:TieredStopAtLevel=1', allowed, '-Dlog4j2.level=ERROR', '-cp', `${libs}/*`]
   const all = [...flags, `org.apache.kafka.tools.${name}`, ...words]
-  const { code, stdout, stderr } = await run('java', all, { limitMs: LIMIT_MS })
+  const { code, stdout, stderr } = await run(JAVA, all, { limitMs: LIMIT_MS })
   if (code !== 0 || /Exception/.test(stdout + stderr))
     throw new Error(`${code}: ${stdout}${stderr}`)
   return stdout

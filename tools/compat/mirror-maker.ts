@@ -30,7 +30,7 @@ const RECORDS = 2000
 const LIMIT_MS = 120_000
 
 const settings = driverSettings()
-const [kafkaLibs = ''] = process.argv.slice(2)
+const [kafkaLibs = '', connectLibs = ''] = process.argv.slice(2)
 
 async function mirrorMaker(kafka: string): Promise<JavaProgram> {
   const [port] = await freePorts(1)
@@ -75,7 +75,7 @@ async function mirrorMaker(kafka: string): Promise<JavaProgram> {
     'offset.lag.max': 0,
   })
   const className = 'org.apache.kafka.connect.mirror.MirrorMaker'
-  return new JavaProgram('mirror-maker', kafkaLibs, className, [file])
+  return new JavaProgram('mirror-maker', connectLibs, className, [file])
 }
 
 const adminOf = (bootstrap: string): Admin =>

@@ -4,6 +4,7 @@
  */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { JAVA } from '../rig/jdk.ts'
 import {
   COMPAT_SOURCES,
   type Output,
@@ -25,7 +26,7 @@ export type Runner = (lines: string, directory: string) => Promise<Output>
 /** The main classes behind Kafka's shell scripts. */
 const TOOLS: Readonly<Record<string, string>> = {
   'kafka-topics.sh': 'org.apache.kafka.tools.TopicCommand',
-  'kafka-configs.sh': 'kafka.admin.ConfigCommand',
+  'kafka-configs.sh': 'org.apache.kafka.tools.ConfigCommand',
   'kafka-acls.sh': 'org.apache.kafka.tools.AclCommand',
 }
 
@@ -54,7 +55,7 @@ const java: Runner = async (lines, directory) => {
       }
     }`
   writeFileSync(file, source)
-  return run('java', ['-XX:TieredStopAtLevel=1', '-cp', `${libs}/*`, file], LIMIT)
+  return run(JAVA, ['-XX:TieredStopAtLevel=1', '-cp', `${libs}/*`, file], LIMIT)
 }
 
 /** The code in `send` must set `err`. */

@@ -13,11 +13,13 @@ import { fileURLToPath } from 'node:url'
 import { forEachConcurrently } from '../../base/concurrency.ts'
 import { checkedArgs, exitWithUsage, oneOf, whole } from '../../base/testing/flags.ts'
 import { printUnchecked } from '../../base/testing/unchecked.ts'
+import { JAVA } from '../rig/jdk.ts'
 import { temporaryDirectory } from '../rig/processes.ts'
 import { ServerGroup } from '../rig/server-group.ts'
 import {
   COMPAT_SOURCES,
   prepareConfluentJs,
+  prepareConnectLibs,
   prepareGo,
   prepareJava,
   prepareKafkaLibs,
@@ -90,9 +92,13 @@ const olderJava = (version: string): Client => {
 }
 
 /** A driver that runs one of Apache Kafka's transactional applications. */
-const kafkaProgram = (name: string): Client => ({
+const kafkaProgram = (name: string, ...libs: (() => Promise<string>)[]): Client => ({
   name,
-  prepare: async () => [process.execPath, here(`${name}.js`), await prepareKafkaLibs()],
+  prepare: async () => [
+    process.execPath,
+    here(`${name}.js`),
+    ...(await Promise.all(libs.map((prepare) => prepare()))),
+  ],
   hasCross: false,
 })
 
@@ -102,7 +108,7 @@ const CLIENTS: readonly Client[] = [
     name: 'java',
     prepare: async () => {
       const flags = [...JAVA_FLAGS, '-Dlog4j2.level=OFF']
-      return ['java', ...flags, '-cp', await prepareJava(), 'Interop']
+      return [JAVA, ...flags, '-cp', await prepareJava(), 'Interop']
     },
     hasCross: true,
   },
@@ -110,7 +116,7 @@ const CLIENTS: readonly Client[] = [
     name: 'streams',
     prepare: async () => {
       const flags = [...JAVA_FLAGS, '-Dlog4j2.level=OFF', '-Dinterop.client=streams']
-      return ['java', ...flags, '-cp', await prepareJava(), 'StreamsChecks']
+      return [JAVA, ...flags, '-cp', await prepareJava(), 'StreamsChecks']
     },
     hasCross: false,
   },
@@ -118,13 +124,13 @@ const CLIENTS: readonly Client[] = [
     name: 'java-share',
     prepare: async () => {
       const flags = [...JAVA_FLAGS, '-Dlog4j2.level=OFF', '-Dinterop.client=java-share']
-      return ['java', ...flags, '-cp', await prepareJava(), 'ShareChecks']
+      return [JAVA, ...flags, '-cp', await prepareJava(), 'ShareChecks']
     },
     hasCross: false,
   },
-  kafkaProgram('word-count'),
-  kafkaProgram('connect'),
-  kafkaProgram('mirror-maker'),
+  kafkaProgram('word-count', prepareKafkaLibs),
+  kafkaProgram('connect', prepareConnectLibs),
+  kafkaProgram('mirror-maker', prepareKafkaLibs, prepareConnectLibs),
   olderJava('3.9.1'),
   olderJava('2.8.2'),
   { name: 'kafkajs', prepare: async () => [process.execPath, here('kafkajs.js')], hasCross: true },

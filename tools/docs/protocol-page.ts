@@ -48,6 +48,9 @@ DescribeCluster returns a node's [health findings](findings.md#health-findings).
 ListPartitionReassignments and AlterPartitionReassignments plan and run a
 [rebalance](../operate/resize.md#rebalance).
 
+Streams groups (KIP-1071) are not supported. UnregisterController is not served either, because a
+controller has no registration apart from that of its node, which UnregisterBroker removes.
+
 Unlike in Kafka, the replicas that a reassignment is adding do not raise the minimum ISR, so a
 partition with one replica accepts acks=all while it moves.
 
@@ -65,7 +68,7 @@ Odradek reads it immediately and ends the waiting Fetch with INVALID_FETCH_SESSI
 
 ## Where Kafka would lose records
 
-Odradek responds as Kafka 4.3 does, except as described above, in
+Odradek responds as Kafka 4.4 does, except as described above, in
 [share groups](../build/share-groups.md#differences-from-kafka), and in the following cases. In
 each of them, Kafka can delete the last or second-to-last complete replica of a partition, or lose
 track of stored data.

@@ -10,6 +10,7 @@ import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { type ConsumedRecord, Fetcher } from '../../libraries/client/fetcher.ts'
+import { JAVA } from './jdk.ts'
 
 /** The runner keeps this directory when a check fails. */
 export const LOG_DIRECTORY = process.env['INTEROP_LOG_DIRECTORY'] ?? '.'
@@ -73,7 +74,7 @@ export class JavaProgram {
   }
 
   start(): void {
-    const child = spawn('java', this.#command, { cwd: this.#directory })
+    const child = spawn(JAVA, this.#command, { cwd: this.#directory })
     const log = createWriteStream(this.#logFile, { flags: 'a' })
     child.stdout.pipe(log, { end: false })
     child.stderr.pipe(log, { end: false })

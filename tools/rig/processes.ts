@@ -15,6 +15,7 @@ import { reportsCorruption } from '../../base/testing/corruption-events.ts'
 import { freePorts } from '../../base/testing/free-ports.ts'
 import { PROGRAM } from '../../base/testing/program.ts'
 import { until } from '../../base/testing/until.ts'
+import { JAVA } from './jdk.ts'
 
 export type Peer = 'odradek' | 'kafka'
 
@@ -149,7 +150,7 @@ export class ServerProcess {
     const file = this.#settingsFile
     const isKafka = this.peer === 'kafka'
     const [command, commandArguments] = isKafka
-      ? ['java', [...this.#javaFlags(), '-cp', `${this.#libs()}/*`, 'kafka.Kafka', file]]
+      ? [JAVA, [...this.#javaFlags(), '-cp', `${this.#libs()}/*`, 'kafka.Kafka', file]]
       : [
           this.options.node ?? process.execPath,
           [...DEBUG_FLAGS, ...(this.options.runtimeArguments ?? []), this.#main(), 'start', file],
@@ -309,7 +310,7 @@ async function runKafkaTool(
   directory: string,
 ): Promise<string> {
   const flags = ['-Xmx256M', '-XX:TieredStopAtLevel=1', '-Dlog4j2.level=WARN']
-  const child = spawn('java', [...flags, '-cp', `${libs}/*`, className, ...toolArguments], {
+  const child = spawn(JAVA, [...flags, '-cp', `${libs}/*`, className, ...toolArguments], {
     cwd: directory,
     env: { ...process.env, JAVA_TOOL_OPTIONS: '' },
   })

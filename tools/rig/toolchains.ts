@@ -171,6 +171,11 @@ export function prepareKafkaLibs(): Promise<string> {
   return prepareJars('java/pom.xml')
 }
 
+/** Returns the directory of the jars of Kafka Connect and MirrorMaker. */
+export function prepareConnectLibs(): Promise<string> {
+  return prepareJars('java/connect/pom.xml')
+}
+
 /** Returns the directory of the jars that a POM in tools/compat/ lists. */
 export async function prepareJars(pom: string): Promise<string> {
   requireCommands('java', 'mvn')

@@ -1,13 +1,16 @@
-// ApiVersions, v0-4
+// ApiVersions, v0-5
 // v1 throttle time; v3 flexible, software name and version (KIP-511), features (KIP-584);
-// v4 features whose minimum is 0 are shown (KAFKA-17011)
+// v4 features whose minimum is 0 are shown (KAFKA-17011);
+// v5 the cluster and node that the client means to reach (KIP-1242)
 
 import { defineApiSchema } from '../api-schema.ts'
-import { array, bool, int16, int32, int64, string, struct } from '../schema.ts'
+import { array, bool, int16, int32, int64, nullableString, string, struct } from '../schema.ts'
 
 const request = struct({
   clientSoftwareName: string({ since: 3, ignorable: true, default: '' }),
   clientSoftwareVersion: string({ since: 3, ignorable: true, default: '' }),
+  clusterId: nullableString({ since: 5, ignorable: true, default: null }),
+  nodeId: int32({ since: 5, ignorable: true, default: -1 }),
 })
 
 const response = struct({
@@ -29,7 +32,7 @@ const response = struct({
 export const apiVersions = defineApiSchema({
   key: 18,
   name: 'ApiVersions',
-  versions: [0, 4],
+  versions: [0, 5],
   flexibleSince: 3,
   hasPlainResponseHeader: true,
   request,

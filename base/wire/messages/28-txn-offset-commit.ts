@@ -1,6 +1,6 @@
-// TxnOffsetCommit, v0-5
+// TxnOffsetCommit, v0-6
 // v2 leader epoch; v3 flexible, group member (KIP-447); v4 TRANSACTION_ABORTABLE; v5 implicitly
-// adds the group to the transaction (KIP-890)
+// adds the group to the transaction (KIP-890); v6 topic IDs (KIP-1319)
 
 import { defineApiSchema } from '../api-schema.ts'
 import {
@@ -12,6 +12,7 @@ import {
   nullableString,
   string,
   struct,
+  uuid,
   type Written,
 } from '../schema.ts'
 
@@ -20,11 +21,12 @@ const request = struct({
   groupId: string(),
   producerId: int64(),
   producerEpoch: int16(),
-  generationId: int32({ since: 3, default: -1 }),
+  generationIdOrMemberEpoch: int32({ since: 3, default: -1 }),
   memberId: string({ since: 3 }),
   groupInstanceId: nullableString({ since: 3, default: null }),
   topics: array({
-    name: string(),
+    name: string({ until: 5, ignorable: true }),
+    topicId: uuid({ since: 6, ignorable: true }),
     partitions: array({
       partitionIndex: int32(),
       committedOffset: int64({ saturates: true }),
@@ -37,7 +39,8 @@ const request = struct({
 const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   topics: array({
-    name: string(),
+    name: string({ until: 5, ignorable: true }),
+    topicId: uuid({ since: 6, ignorable: true }),
     partitions: array({ partitionIndex: int32(), errorCode: int16() }),
   }),
 })
@@ -48,7 +51,7 @@ export type TxnOffsetCommitResponse = Written<typeof response>
 export const txnOffsetCommit = defineApiSchema({
   key: 28,
   name: 'TxnOffsetCommit',
-  versions: [0, 5],
+  versions: [0, 6],
   flexibleSince: 3,
   request,
   response,

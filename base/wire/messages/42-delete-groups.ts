@@ -1,9 +1,18 @@
-// DeleteGroups, v0-2
-// v2 flexible
+// DeleteGroups, v0-3
+// v2 flexible; v3 error message
 
 import { defineApiSchema } from '../api-schema.ts'
 import { ELEMENTS_MAX } from '../reader.ts'
-import { array, type Infer, int16, int32, string, struct, type Written } from '../schema.ts'
+import {
+  array,
+  type Infer,
+  int16,
+  int32,
+  nullableString,
+  string,
+  struct,
+  type Written,
+} from '../schema.ts'
 
 const request = struct({
   groupsNames: array(string(), { lengthMax: ELEMENTS_MAX }),
@@ -14,6 +23,7 @@ const response = struct({
   results: array({
     groupId: string(),
     errorCode: int16(),
+    errorMessage: nullableString({ since: 3, ignorable: true, default: null }),
   }),
 })
 
@@ -23,7 +33,7 @@ export type DeleteGroupsResponse = Written<typeof response>
 export const deleteGroups = defineApiSchema({
   key: 42,
   name: 'DeleteGroups',
-  versions: [0, 2],
+  versions: [0, 3],
   flexibleSince: 2,
   request,
   response,

@@ -126,6 +126,7 @@ export class FakeCluster {
       data,
       cluster: {
         clusterId: 'MkU3OEVBNTcwNTJENDM2Qg',
+        nodeId,
         controllerId: nodeId,
         brokers: () => this.nodeIds.map((id) => ({ ...this.#endpoint(id)!, isFenced: false })),
         features: () => ({ supported: [], finalized: [], finalizedEpoch: -1 }),

@@ -1,7 +1,7 @@
 /**
  * Kafka broker settings that are accepted but have no effect, grouped by reason. Each row gives the
- * name, type, default (`-` for none), update mode and valid values. A backslash
- * continues a row on the next line.
+ * name, type, default (`-` for none), update mode and valid values, and ends in `internal` if
+ * DescribeConfigs hides the setting. A backslash continues a row on the next line.
  */
 import { assert } from '../../../base/assert.ts'
 import type { Validator } from '../definition.ts'
@@ -59,6 +59,8 @@ a node does this work on its one event loop.
   group.coordinator.background.threads int 2 fixed >=1
   group.coordinator.threads int 4 fixed >=1
   share.coordinator.threads int 1 fixed >=1
+  group.consumer.assignor.offload.enable boolean true cluster internal
+  group.share.assignor.offload.enable boolean true cluster internal
   log.cleaner.threads int 1 cluster >=0
   num.recovery.threads.per.data.dir int 2 cluster >=1
   background.threads int 10 cluster >=1
@@ -79,7 +81,10 @@ the share coordinator writes one uncompressed batch per event loop iteration.
   share.coordinator.state.topic.compression.codec int 0 fixed
 
 streams groups are not supported.
+  group.streams.acceptable.recovery.lag long 10000 fixed >=0 internal
   group.streams.assignment.interval.ms int 1000 cluster >=0
+  group.streams.assignor.offload.enable boolean true cluster internal
+  group.streams.assignors list sticky fixed
   group.streams.heartbeat.interval.ms int 5000 fixed >=1
   group.streams.initial.rebalance.delay.ms int 3000 fixed >=0
   group.streams.max.assignment.interval.ms int 15000 fixed >=0
@@ -87,11 +92,17 @@ streams groups are not supported.
   group.streams.max.session.timeout.ms int 60000 fixed >=1
   group.streams.max.size int 2147483647 fixed >=1
   group.streams.max.standby.replicas int 2 fixed >=0
+  group.streams.max.warmup.replicas int 20 fixed >=0 internal
   group.streams.min.assignment.interval.ms int 0 fixed >=0
   group.streams.min.heartbeat.interval.ms int 5000 fixed >=1
   group.streams.min.session.timeout.ms int 45000 fixed >=1
+  group.streams.min.task.offset.interval.ms int 15000 fixed >=1 internal
   group.streams.num.standby.replicas int 0 fixed >=0
+  group.streams.num.warmup.replicas int 2 fixed >=0 internal
+  group.streams.rack.aware.assignment.tags list "" fixed
   group.streams.session.timeout.ms int 45000 fixed >=1
+  group.streams.task.offset.interval.ms int 60000 fixed >=1 internal
+  group.streams.topology.description.plugin.class class - fixed
 
 a coordinator sizes its read buffers itself.
   offsets.load.buffer.size int 5242880 fixed >=1
@@ -178,6 +189,8 @@ Java classes cannot be loaded.
   client.quota.callback.class class - fixed
   principal.builder.class class \
 org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder broker
+  group.share.dlq.manager.class.name string \
+org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager fixed internal
   security.providers string - fixed
   alter.config.policy.class.name class - fixed
   create.topic.policy.class.name class - fixed
@@ -208,6 +221,10 @@ JAAS login modules are not used.
   sasl.login.refresh.window.jitter double 0.05 broker
   sasl.login.retry.backoff.max.ms long 10000 fixed
   sasl.login.retry.backoff.ms long 100 fixed
+
+the issuer and the audience of a token are always verified.
+  sasl.oauthbearer.allow.unverified.audience boolean false fixed
+  sasl.oauthbearer.allow.unverified.issuer boolean false fixed
 
 a node only validates OAuth tokens and never requests them.
   sasl.oauthbearer.assertion.algorithm string RS256 fixed
@@ -305,7 +322,10 @@ function checkOf(name: string, words: string | undefined): Validator | null {
 }
 
 function settingOf(line: string, reason: string): Setting {
-  const [name, type, value, mode, words] = line.trim().split(' ')
+  const [name, type, value, mode, words] = line
+    .trim()
+    .replace(/ internal$/, '')
+    .split(' ')
   const defaultText = value === '-' ? null : value === '""' ? '' : value!
   return defineAs(
     type!.toUpperCase() as SettingType,
@@ -313,7 +333,7 @@ function settingOf(line: string, reason: string): Setting {
     defaultText,
     checkOf(name!, words),
     MODES[mode!]!,
-  ).hasNoEffect(reason)
+  ).hasNoEffect(reason, line.endsWith(' internal') ? { isInternal: true } : {})
 }
 
 function readTable(): Setting[] {

@@ -17,12 +17,15 @@ import { partitionOf } from '../../../base/wire/coordinator-partition.ts'
 import {
   COORDINATOR_LOAD_IN_PROGRESS,
   COORDINATOR_NOT_AVAILABLE,
+  GROUP_ID_NOT_FOUND,
+  ILLEGAL_GENERATION,
   INVALID_GROUP_ID,
   INVALID_REQUEST,
   INVALID_SESSION_TIMEOUT,
   NONE,
   NOT_COORDINATOR,
   NOT_ENOUGH_REPLICAS,
+  STALE_MEMBER_EPOCH,
 } from '../../../base/wire/errors.ts'
 import type {
   OffsetCommitRequest,
@@ -143,6 +146,8 @@ export interface GroupCoordinatorDeps {
 type GroupShard = Shard<Groups, GroupRecord>
 
 const GROUP_KEY = 0
+/** From this version, TxnOffsetCommit tells a missing group from a stale epoch (KIP-1319). */
+const GROUP_ERRORS_SINCE = 6
 /** From this version, TxnOffsetCommit implicitly adds the group to the transaction (KIP-890). */
 const ADDS_GROUP_SINCE = 5
 const KNOWS_ABORTABLE_SINCE = 4
@@ -424,14 +429,16 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   /** Like `offsetCommit`, but the offsets take effect when the transaction commits. */
   async txnOffsetCommit(
     context: RequestContext,
-    request: Omit<TxnOffsetCommitRequest, 'topics'> & Pick<OffsetCommitRequest, 'topics'>,
+    request: TxnOffsetCommitRequest,
   ): Promise<TxnOffsetCommitResponse> {
     const errors = await this.#commitInTransaction(request, context)
-    return { topics: this.#committed(request.topics, errors) }
+    const isNewer = errors === GROUP_ID_NOT_FOUND || errors === STALE_MEMBER_EPOCH
+    const known = isNewer && context.apiVersion < GROUP_ERRORS_SINCE ? ILLEGAL_GENERATION : errors
+    return { topics: this.#committed(request.topics, known) }
   }
 
   async #commitInTransaction(
-    request: Omit<TxnOffsetCommitRequest, 'topics'> & Pick<OffsetCommitRequest, 'topics'>,
+    request: TxnOffsetCommitRequest,
     context: RequestContext,
   ): Promise<number | PartitionError[][]> {
     const { apiVersion } = context
@@ -446,7 +453,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       adds: apiVersion >= ADDS_GROUP_SINCE,
       knowsAbortable: apiVersion >= KNOWS_ABORTABLE_SINCE,
     }
-    const { memberId, groupInstanceId, generationId } = request
+    const { memberId, groupInstanceId, generationIdOrMemberEpoch: generationId } = request
     const admit = this.#admission.commit(context, groupId)
     const commit = { groupId, memberId, groupInstanceId, generationId, retentionTimeMs: -1, admit }
     const transaction = { producerId, producerEpoch }

@@ -276,7 +276,7 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
     if (group === undefined) {
       // A commit without a generation is allowed, and replay creates a group for it.
       if (generationId < 0) return NONE
-      return (apiVersion ?? 0) >= NOT_FOUND_SINCE ? GROUP_ID_NOT_FOUND : ILLEGAL_GENERATION
+      return (apiVersion ?? Infinity) < NOT_FOUND_SINCE ? ILLEGAL_GENERATION : GROUP_ID_NOT_FOUND
     }
     // Transactional producers from before KIP-447 do not identify the group member.
     const isAnonymous = generationId < 0 && memberId === '' && groupInstanceId === null

@@ -18,7 +18,7 @@ function setUp() {
         groupId: 'group',
         producerId,
         producerEpoch,
-        generationId: -1,
+        generationIdOrMemberEpoch: -1,
         memberId: '',
         groupInstanceId: null,
         topics: [

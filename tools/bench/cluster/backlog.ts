@@ -9,6 +9,7 @@ import { realNetwork } from '../../../base/real/network.ts'
 import { until } from '../../../base/testing/until.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
 import { recordBatch, sampleValues } from '../../rig/frames.ts'
+import { JAVA } from '../../rig/jdk.ts'
 import { sleep } from '../../rig/processes.ts'
 import { ServerGroup, waitUntilInSync } from '../../rig/server-group.ts'
 import { COMPAT_SOURCES, prepareKafkaLibs, preparePython, run } from '../../rig/toolchains.ts'
@@ -112,7 +113,7 @@ async function isOutOfSync(observer: Cluster): Promise<boolean> {
 
 /** Returns the seconds that ConsumerPerformance takes to fetch, excluding the group join. */
 async function readByJava(bootstrap: string, records: number): Promise<number> {
-  const { stdout, stderr } = await run('java', [
+  const { stdout, stderr } = await run(JAVA, [
     '-Xmx1G',
     '-cp',
     join(await prepareKafkaLibs(), '*'),

@@ -6,6 +6,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
+import { JAVA } from '../../rig/jdk.ts'
 import type { ServerGroup } from '../../rig/server-group.ts'
 import { prepareGo, prepareJava } from '../../rig/toolchains.ts'
 import {
@@ -44,7 +45,7 @@ async function commandOf(group: ServerGroup, topic: string, workload: Workload):
   if (!workload.isSecured) return [await prepareGo(), 'deliver', job]
   const { address, authority } = SCRAM_LISTENERS.get(group)!
   const jvm = ['-Xmx512M', '-XX:+UseSerialGC', '-Dlog4j2.level=OFF', '-cp', await prepareJava()]
-  return ['java', ...jvm, 'DeliveryLoad', job, group.bootstrap, address, authority]
+  return [JAVA, ...jvm, 'DeliveryLoad', job, group.bootstrap, address, authority]
 }
 
 async function prepare(

@@ -4,6 +4,7 @@
  */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
+import { JAVA } from '../../rig/jdk.ts'
 import { ServerGroup } from '../../rig/server-group.ts'
 import { prepareJava } from '../../rig/toolchains.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
@@ -19,7 +20,7 @@ export async function groupJoinBenchmark({ target, faults }: BenchmarkContext): 
     const flags = ['-Xmx256m', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-cp', classPath]
     const env = { ...process.env, INTEROP_BOOTSTRAP: group.nodes[0]!.bootstrap }
     const command = [...flags, 'JoinLatency', String(faults ?? JOINS)]
-    const { stdout } = await promisify(execFile)('java', command, { env })
+    const { stdout } = await promisify(execFile)(JAVA, command, { env })
     const lines = stdout.split('\n').filter((line) => line.startsWith('{'))
     const joins = lines.map((line): Join => JSON.parse(line))
     const sorted = (name: keyof Join) => joins.map((join) => join[name]).sort((a, b) => a - b)

@@ -17,7 +17,7 @@ import { clientOf, JavaProgram } from '../../rig/java-program.ts'
 import { linesOf, runMain } from '../../rig/nodes.ts'
 import { type ServerOptions, type ServerProcess, temporaryDirectory } from '../../rig/processes.ts'
 import { ServerGroup } from '../../rig/server-group.ts'
-import { prepareKafkaLibs } from '../../rig/toolchains.ts'
+import { prepareConnectLibs, prepareKafkaLibs } from '../../rig/toolchains.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { cpuSecondsOf, peakResidentBytes, residentBytes } from '../harness/measure.ts'
 
@@ -35,7 +35,6 @@ const [TOPICS, PARTITIONS_EACH, GROUPS] = [100, 10, 100]
 
 interface Setup {
   readonly options: ServerOptions
-  readonly kafkaLibs: string
   readonly broker: ServerProcess
   readonly source: Cluster
 }
@@ -50,7 +49,7 @@ export async function mirrorBenchmark({ target: { options } }: BenchmarkContext)
     kafkaLibs,
     readyTimeoutMs: 180_000,
   })
-  const setup = { options, kafkaLibs, broker: kafka.nodes[0]!, source: clientOf(kafka.bootstrap) }
+  const setup = { options, broker: kafka.nodes[0]!, source: clientOf(kafka.bootstrap) }
   try {
     await fill(setup.source)
     const maker = await withNodes(setup, (nodes) => copyWithMirrorMaker(setup, nodes))
@@ -154,7 +153,13 @@ async function copyWithMirrorMaker(setup: Setup, nodes: ServerGroup) {
   writeFileSync(file, linesOf(properties))
   const className = 'org.apache.kafka.connect.mirror.MirrorMaker'
   const options = { directory, flags: ['-Xmx1G'] }
-  const program = new JavaProgram('mirror-maker', setup.kafkaLibs, className, [file], options)
+  const program = new JavaProgram(
+    'mirror-maker',
+    await prepareConnectLibs(),
+    className,
+    [file],
+    options,
+  )
   try {
     return await measureCopy(
       setup,

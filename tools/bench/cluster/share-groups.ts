@@ -5,6 +5,7 @@
  */
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
+import { JAVA } from '../../rig/jdk.ts'
 import { ServerGroup } from '../../rig/server-group.ts'
 import { prepareJava } from '../../rig/toolchains.ts'
 import {
@@ -36,7 +37,7 @@ async function prepare({ target, seconds }: BenchmarkContext): Promise<Prepared>
     await group.remove()
     throw error
   }
-  const child = spawn('java', [...jvm, ...load], { stdio: ['pipe', 'pipe', 'inherit'] })
+  const child = spawn(JAVA, [...jvm, ...load], { stdio: ['pipe', 'pipe', 'inherit'] })
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
   const step = async (command: string) => {
     const timer = setTimeout(() => child.kill('SIGKILL'), STEP_LIMIT_MS)

@@ -17,6 +17,7 @@ import { check } from '../../../libraries/client/errors.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { app } from '../../../libraries/streams/app.ts'
 import { inputsOf } from '../../../libraries/streams/graph/definition.ts'
+import { JAVA } from '../../rig/jdk.ts'
 import { type ServerProcess, startServer, temporaryDirectory } from '../../rig/processes.ts'
 import { prepareJava } from '../../rig/toolchains.ts'
 import { createTopics } from '../../rig/wire.ts'
@@ -201,7 +202,7 @@ function ourCommand(file: string): string[] {
 }
 
 async function javaCommand(main: string): Promise<string[]> {
-  return ['java', '-Xmx1G', '-Dlog4j2.level=WARN', '-cp', await prepareJava(), main]
+  return [JAVA, '-Xmx1G', '-Dlog4j2.level=WARN', '-cp', await prepareJava(), main]
 }
 
 /** Pins a command to one core if `taskset` is available. */

@@ -326,13 +326,15 @@ async function ofTransactions(side: Side): Promise<void> {
     for (const groupId of ['there-read', 'there-none']) {
       const label = `${transactionalId} for ${groupId}`
       await each(side, label, addOffsetsToTxn, () => ({ ...producer, groupId }))
-      await each(side, label, txnOffsetCommit, () => ({
+      const ids = [...ENDS.map((end) => side.topicId(`there-${end}`)), NO_SUCH_ID]
+      const partitions = [{ partitionIndex: 0, committedOffset: 1, committedMetadata: '' }]
+      await each(side, label, txnOffsetCommit, (version) => ({
         ...producer,
         groupId,
-        topics: TOPICS.map((name) => ({
-          name,
-          partitions: [{ partitionIndex: 0, committedOffset: 1, committedMetadata: '' }],
-        })),
+        topics:
+          version >= 6
+            ? ids.map((topicId) => ({ topicId, partitions }))
+            : TOPICS.map((name) => ({ name, partitions })),
       }))
     }
   }

@@ -177,7 +177,25 @@ export async function describingConfigs(side: Side): Promise<void> {
   }
 }
 
+async function namingNodes(side: Side): Promise<void> {
+  const { clusterId, brokers } = await side.probe(describeCluster, {
+    includeClusterAuthorizedOperations: false,
+  })
+  const nodeId = [...brokers][0]!.brokerId
+  const software = { clientSoftwareName: 'a', clientSoftwareVersion: '1' }
+  for (const [label, intended] of Object.entries({
+    'this node': { clusterId, nodeId },
+    'another node': { clusterId, nodeId: nodeId + 1 },
+    'another cluster': { clusterId: 'other', nodeId },
+    'only a cluster': { clusterId },
+    'only a node': { nodeId },
+  })) {
+    await side.ask(`for ${label}`, [apiVersions, 5], { ...software, ...intended })
+  }
+}
+
 export async function describingCluster(side: Side): Promise<void> {
+  await namingNodes(side)
   for (const at of versionsOf(apiVersions)) {
     await side.ask('well', at, { clientSoftwareName: 'a', clientSoftwareVersion: '1' })
     await side.ask('bad name', at, { clientSoftwareName: 'a b', clientSoftwareVersion: '1' })

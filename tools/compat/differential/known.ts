@@ -25,8 +25,15 @@ export const KNOWN: readonly Known[] = [
   },
   {
     request: /ApiVersions/,
-    path: /^(supported|finalized)Features\.share\.version\./,
-    reason: 'share.version 2 (dead-letter topics) is in Kafka from 4.4 on',
+    path: /^(supported|finalized)Features\.metadata\.version\./,
+    ours: /^30$/,
+    reason: 'a higher metadata.version would rule out a rollback, and clients do not need it',
+  },
+  {
+    request: /(without end.*|all|users.*) \| (Alter|Describe)ClientQuotas/,
+    path: /^entries\..*"entityName":"a"\}\]\](\.errorCode)?$/,
+    kafka: /^(INVALID_REQUEST|absent)$/,
+    reason: 'an infinite request_percentage is accepted, as in Kafka before 4.4',
   },
   {
     request: /(below null|odd isolation.*|wrong order|a tag twice|not UTF-8) \| (frame|Fetch)/,
@@ -242,11 +249,6 @@ export const KNOWN: readonly Known[] = [
     kafka: /^""$/,
     ours: /^null$/,
     reason: 'a member without a pattern is described with null, not with an empty pattern',
-  },
-  {
-    request: /empty \| ConsumerGroupDescribe/,
-    path: /\.assignmentEpoch$/,
-    reason: 'the assignment epoch catches up when the last member leaves (KAFKA-20442)',
   },
   {
     request: /'' with epoch -1 \| OffsetFetch/,

@@ -11,6 +11,7 @@ import { txnOffsetCommit } from '../../../base/wire/messages/28-txn-offset-commi
 import { describeTransactions } from '../../../base/wire/messages/65-describe-transactions.ts'
 import { TRANSACTION_KEY } from '../../../libraries/client/coordinator.ts'
 import { type Side, versionsOf } from './side.ts'
+import { NO_SUCH_ID } from './topics.ts'
 
 const TOPIC = 'tx'
 const GROUP_KEY = 0
@@ -156,7 +157,7 @@ async function ending(side: Side): Promise<void> {
 
 async function committingOffsets(side: Side): Promise<void> {
   const partitions = [{ partitionIndex: 0, committedOffset: 1, committedMetadata: '' }]
-  const topics = [{ name: TOPIC, partitions }]
+  const topics = [{ name: TOPIC, topicId: side.topicId(TOPIC), partitions }]
   for (const at of versionsOf(txnOffsetCommit)) {
     const groupId = `v${at[1]}-tx-group`
     const producer = await second(side, `v${at[1]}-offsets`)
@@ -164,11 +165,11 @@ async function committingOffsets(side: Side): Promise<void> {
     await side.ask(`for ${groupId}`, [addOffsetsToTxn, 3], { ...producer, groupId })
     await side.ask('no group', at, { ...producer, groupId: '', topics })
     if (at[1] >= 3) {
-      const member = { generationId: 3, memberId: 'gone' }
+      const member = { generationIdOrMemberEpoch: 3, memberId: 'gone' }
       await side.ask('of a group that is gone', at, { ...producer, groupId, topics, ...member })
     }
     await side.ask('well', at, { ...producer, groupId, topics })
-    const unknown = [{ name: 'nope', partitions }]
+    const unknown = [{ name: 'nope', topicId: NO_SUCH_ID, partitions }]
     await side.ask('an unknown topic', at, { ...producer, groupId, topics: unknown })
     const { producerEpoch } = producer
     const older = { ...producer, producerEpoch: producerEpoch - 1 }

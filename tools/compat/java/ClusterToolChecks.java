@@ -32,7 +32,7 @@ final class ClusterToolChecks {
   private static final String TOOLS = "org.apache.kafka.tools.";
   private static final String TOPICS = TOOLS + "TopicCommand";
   private static final String GROUPS = TOOLS + "consumer.group.ConsumerGroupCommand";
-  private static final String CONFIGS = "kafka.admin.ConfigCommand";
+  private static final String CONFIGS = "org.apache.kafka.tools.ConfigCommand";
   private static final String ELECTION = TOOLS + "LeaderElectionCommand";
   private static final String REASSIGN = TOOLS + "reassign.ReassignPartitionsCommand";
   private static final String QUORUM = TOOLS + "MetadataQuorumCommand";

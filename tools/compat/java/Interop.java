@@ -1,4 +1,4 @@
-import org.apache.kafka.common.utils.Exit;
+import org.apache.kafka.common.utils.internals.Exit;
 
 /** Apache Kafka's Java clients and tools against one node, all in this JVM. */
 public final class Interop {

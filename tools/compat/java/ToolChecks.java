@@ -36,7 +36,7 @@ final class ToolChecks {
   private static final String TOOLS = "org.apache.kafka.tools.";
   private static final String TOPICS = TOOLS + "TopicCommand";
   private static final String GROUPS = TOOLS + "consumer.group.ConsumerGroupCommand";
-  private static final String CONFIGS = "kafka.admin.ConfigCommand";
+  private static final String CONFIGS = "org.apache.kafka.tools.ConfigCommand";
   private static final long ALL_GROUPS_LIMIT_MS = 30_000;
   private static final Pattern FOLLOWED = Pattern.compile("(\\d+) is followed by (\\d+)");
   private static final Pattern COMPLAINTS = Pattern.compile(

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 
 const TOOLS: Readonly<Record<string, string>> = {
   'kafka-topics.sh': 'org.apache.kafka.tools.TopicCommand',
-  'kafka-configs.sh': 'kafka.admin.ConfigCommand',
+  'kafka-configs.sh': 'org.apache.kafka.tools.ConfigCommand',
   'kafka-acls.sh': 'org.apache.kafka.tools.AclCommand',
   'kafka-consumer-groups.sh': 'org.apache.kafka.tools.consumer.group.ConsumerGroupCommand',
 }

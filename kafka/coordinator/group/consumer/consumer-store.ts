@@ -118,9 +118,7 @@ export class ConsumerStore implements GroupStore<ConsumerGroup> {
     if (apiVersion !== undefined && apiVersion < MEMBER_EPOCH_SINCE) return UNSUPPORTED_VERSION
     const isValid =
       epoch === current.epoch || (epoch < current.epoch && this.#hasHeld(current, topics, epoch))
-    if (isValid && epoch > 0) return NONE
-    // TxnOffsetCommit has no error code for member epochs.
-    return apiVersion === undefined ? ILLEGAL_GENERATION : STALE_MEMBER_EPOCH
+    return isValid && epoch > 0 ? NONE : STALE_MEMBER_EPOCH
   }
 
   /** Returns true if the member has had all the partitions since `epoch` or longer (KIP-1251). */

@@ -249,15 +249,15 @@ describe('offsets of a consumer group', () => {
     assert.equal(await commit('a', 4, 0), errors.STALE_MEMBER_EPOCH)
     assert.equal(await commit('a', 3, 0, 8), errors.UNSUPPORTED_VERSION)
     assert.equal(await commit('', -1, 0), errors.UNKNOWN_MEMBER_ID)
-    const inTransaction = async (partitionIndex: number) => {
+    const inTransaction = async (partitionIndex: number, version = 5, groupId = 'group') => {
       const offset = { committedOffset: 2, committedLeaderEpoch: -1, committedMetadata: '' }
       const partitions = [{ partitionIndex, ...offset }]
-      const pending = w.coordinator.txnOffsetCommit(context(5), {
+      const pending = w.coordinator.txnOffsetCommit(context(version), {
         transactionalId: 't',
-        groupId: 'group',
+        groupId,
         producerId: 1,
         producerEpoch: 0,
-        generationId: 2,
+        generationIdOrMemberEpoch: 2,
         memberId: 'a',
         groupInstanceId: null,
         topics: [{ name: 'orders', topicId: w.topics.get('orders')!.id, partitions }],
@@ -268,6 +268,9 @@ describe('offsets of a consumer group', () => {
       [await inTransaction(0), await inTransaction(5)],
       [0, errors.ILLEGAL_GENERATION],
     )
+    assert.equal(await inTransaction(5, 6), errors.STALE_MEMBER_EPOCH)
+    assert.equal(await inTransaction(0, 5, 'gone'), errors.ILLEGAL_GENERATION)
+    assert.equal(await inTransaction(0, 6, 'gone'), errors.GROUP_ID_NOT_FOUND)
   })
 
   it('expire together with the group once it is empty', async () => {
