@@ -1,7 +1,7 @@
 /** The handler and required ACLs of ListPartitionReassignments. */
 
 import { listPartitionReassignments as schema } from '../../base/wire/messages/46-list-partition-reassignments.ts'
-import { type ApiOf, defineApi } from './define.ts'
+import { type ApiOf, defineApi, topLevelError } from './define.ts'
 import { excessRepeats } from './request-limits.ts'
 
 export const listPartitionReassignments: ApiOf<typeof schema> = defineApi(schema, {
@@ -9,9 +9,5 @@ export const listPartitionReassignments: ApiOf<typeof schema> = defineApi(schema
   handle: (context, request) =>
     context.broker.controller.ask(listPartitionReassignments, request, context),
   excess: ({ topics }) => excessRepeats('topics', topics?.map(({ name }) => name) ?? []),
-  errorResponse: (_context, _request, { errorCode, message: errorMessage }) => ({
-    errorCode,
-    errorMessage,
-    topics: [],
-  }),
+  errorResponse: topLevelError({ topics: [] }),
 })

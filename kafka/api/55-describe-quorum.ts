@@ -6,7 +6,7 @@ import {
   describeQuorum as schema,
 } from '../../base/wire/messages/55-describe-quorum.ts'
 import { ZERO_UUID } from '../../base/wire/schema.ts'
-import { type ApiOf, defineApi } from './define.ts'
+import { type ApiOf, defineApi, topLevelError } from './define.ts'
 
 /** The only log that the quorum replicates. */
 const TOPIC = '__cluster_metadata'
@@ -21,11 +21,7 @@ export const describeQuorum: ApiOf<typeof schema> = defineApi(schema, {
     const answer = await context.broker.controller.ask(describeQuorum, request, context)
     return context.apiVersion >= DIRECTORIES_SINCE ? answer : withoutDirectories(answer)
   },
-  errorResponse: (_context, _request, { errorCode, message: errorMessage }) => ({
-    errorCode,
-    errorMessage,
-    topics: [],
-  }),
+  errorResponse: topLevelError({ topics: [] }),
 })
 
 function asksQuorum({ topics }: DescribeQuorumRequest): boolean {

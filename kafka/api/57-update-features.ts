@@ -7,7 +7,7 @@ import {
   UPGRADE,
   type UpdateFeaturesRequest,
 } from '../../base/wire/messages/57-update-features.ts'
-import { type ApiOf, defineApi } from './define.ts'
+import { type ApiOf, defineApi, topLevelError } from './define.ts'
 
 const UPGRADE_TYPES: ReadonlySet<number> = new Set([UPGRADE, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE])
 /** The last version with a result per feature. Updates are atomic in every version. */
@@ -41,11 +41,7 @@ export const updateFeatures: ApiOf<typeof schema> = defineApi(schema, {
       : []
     return { throttleTimeMs, errorCode, errorMessage, results }
   },
-  errorResponse: (_context, _request, { errorCode, message: errorMessage }) => ({
-    errorCode,
-    errorMessage,
-    results: [],
-  }),
+  errorResponse: topLevelError({ results: [] }),
 })
 
 /** In v0, `allowDowngrade` means a safe downgrade. */

@@ -9,7 +9,7 @@ import type { ClientPermissions } from '../client-permissions.ts'
 import type { Reauthentication } from './reauthentication.ts'
 import type { RequestContext } from './request-context.ts'
 import type { RequiredAcls, RequiredAclsOf } from './required-acls.ts'
-import type { ApiDefinition, ApiSpec } from './spec.ts'
+import type { ApiDefinition, ApiSpec, Failure } from './spec.ts'
 
 export type { RequestConnection, RequestContext } from './request-context.ts'
 export type { Failure } from './spec.ts'
@@ -63,6 +63,15 @@ export function defineApi<Q extends Struct, S extends Struct>(
     ...(definition.excess && { handle: limitedHandler(schema.name, definition) }),
     requiredAcls: definition.requiredAcls as RequiredAcls,
   }
+}
+
+/** Returns the `errorResponse` of an API whose responses have a top-level code and message. */
+export function topLevelError<const Empty>(empty: Empty) {
+  return (_context: unknown, _request: unknown, { errorCode, message }: Failure) => ({
+    ...empty,
+    errorCode,
+    errorMessage: message,
+  })
 }
 
 /** Wraps a handler so that it rejects the requests for which `excess` returns a message. */

@@ -2,10 +2,8 @@
  * Limits the number of client connections and their creation rate, per IP address, per listener and
  * in total. The limits can change at runtime; existing connections are not affected.
  */
-import type { Clock, Timer } from '../../base/clock.ts'
-import type { Connection, ConnectionHandler } from '../../base/network.ts'
+import type { Clock } from '../../base/clock.ts'
 import { Allowance, Allowances } from '../../base/security/allowance.ts'
-import type { ManagedConnection } from './managed-connection.ts'
 import type { ClientQuotas } from './quotas.ts'
 
 export interface ConnectionLimits {
@@ -151,44 +149,5 @@ export class ConnectionCounts {
 
   #report(waitMs: number): number {
     return this.#quotas.recordThrottle('connection', waitMs)
-  }
-}
-
-/** A rejected connection that is closed after a delay, so that fast retries gain nothing. */
-export class RejectedConnection implements ConnectionHandler, ManagedConnection {
-  readonly #connection: Connection
-  readonly #timer: Timer
-  readonly #onGone: () => void
-
-  constructor(options: {
-    connection: Connection
-    clock: Clock
-    waitMs: number
-    onGone: () => void
-  }) {
-    const { connection, clock, waitMs } = options
-    this.#connection = connection
-    this.#onGone = options.onGone
-    connection.pause()
-    this.#timer = clock.after(waitMs, () => connection.destroy())
-  }
-
-  onBytes(): void {}
-  onDrain(): void {}
-
-  onClose(): void {
-    this.#timer.cancel()
-    this.#onGone()
-  }
-
-  throttle(): void {}
-  sweep(): void {}
-
-  drain(): void {
-    this.#connection.destroy()
-  }
-
-  close(): void {
-    this.#connection.destroy()
   }
 }

@@ -38,7 +38,7 @@ import { SaslConnection } from './auth/sasl-handshake.ts'
 import { SaslListener } from './auth/sasl-session.ts'
 import type { Arrival } from './connected-client.ts'
 import { KafkaConnection } from './connection.ts'
-import { ConnectionCounts, RejectedConnection } from './connection-limits.ts'
+import { ConnectionCounts } from './connection-limits.ts'
 import { DeadlineWheel } from './deadlines.ts'
 import type { ServerDeps } from './deps.ts'
 import { ColdReads } from './fetch/cold-reads.ts'
@@ -101,6 +101,9 @@ export interface ListenerSecurity {
 /** Creates the handler for a new connection. */
 type Open = (arrival: Arrival) => ManagedConnection & ConnectionHandler
 
+type Unserved = Pick<Connection, 'remote' | 'remoteAddress' | 'destroy'>
+const IGNORE: ConnectionHandler = { onBytes() {}, onDrain() {}, onClose() {} }
+
 const REJECTION_REASONS = {
   limit: 'a connection limit or quota was reached',
   denied: 'the client certificate matches no rule in ssl.principal.mapping.rules',
@@ -125,8 +128,8 @@ export class KafkaServer {
   readonly #writer: ResponseWriter
   readonly #listeners: Listener[] = []
   readonly #connections = new Set<ManagedConnection>()
-  /** Admitted connections that have not completed the TLS handshake, with their delay timers. */
-  readonly #pending = new Map<PendingConnection, Timer | undefined>()
+  /** The connections that await their TLS handshake or their rejection, with their timers. */
+  readonly #pending = new Map<Unserved, Timer | undefined>()
   /**
    * Dependencies for authenticated connections. Created with the first listener that needs them.
    */
@@ -351,22 +354,31 @@ export class KafkaServer {
       this.#rejectConnection(listener, connection, rejection)
       return () => {}
     }
-    const { clock } = this.#world
     const refusedAfterMs = this.counts.refusedAfterMs(address)
     const waitMs = this.counts.delayMs(listener)
-    this.counts.add(listener, address)
-    let timer: Timer | undefined
-    if (refusedAfterMs > 0) {
-      this.probe.onRejected(listener, 'limit')
-      this.#noteRejection('connection_creation_rate', address)
-      timer = clock.after(refusedAfterMs, () => connection.destroy())
-    } else if (waitMs > 0) timer = clock.after(waitMs, () => connection.startHandshake())
-    else connection.startHandshake()
+    if (refusedAfterMs > 0) return this.#rejectLater(listener, connection, refusedAfterMs)
+    if (waitMs === 0) connection.startHandshake()
+    const timer =
+      waitMs > 0 ? this.#world.clock.after(waitMs, () => connection.startHandshake()) : undefined
+    return this.#hold(listener, connection, timer)
+  }
+
+  /** Enforces the creation rate of an address. With the delay, fast retries gain nothing. */
+  #rejectLater(listener: string, connection: Unserved, waitMs: number): () => void {
+    this.probe.onRejected(listener, 'limit')
+    this.#noteRejection('connection_creation_rate', connection.remoteAddress)
+    const timer = this.#world.clock.after(waitMs, () => connection.destroy())
+    return this.#hold(listener, connection, timer)
+  }
+
+  /** Counts a connection that is not served yet. Returns a function that releases its slot. */
+  #hold(listener: string, connection: Unserved, timer: Timer | undefined): () => void {
+    this.counts.add(listener, connection.remoteAddress)
     this.#pending.set(connection, timer)
     return () => {
       timer?.cancel()
       this.#pending.delete(connection)
-      this.counts.remove(listener, address)
+      this.counts.remove(listener, connection.remoteAddress)
     }
   }
 
@@ -379,22 +391,18 @@ export class KafkaServer {
     const { remoteAddress: address, wasPending = false } = connection
     const rejection = this.#rejectionOf(listener, address)
     if (rejection !== undefined) return this.#rejectConnection(listener, connection, rejection)
-    const onGone = () => this.#onGone(accepted, listener, address)
     // A pending connection was already counted against the creation rates before its handshake.
     const refusedAfterMs = wasPending ? 0 : this.counts.refusedAfterMs(address)
     const waitMs = wasPending ? 0 : this.counts.delayMs(listener)
-    this.counts.add(listener, address)
-    let accepted: ManagedConnection & ConnectionHandler
     if (refusedAfterMs > 0) {
-      this.probe.onRejected(listener, 'limit')
-      this.#noteRejection('connection_creation_rate', address)
-      const { clock } = this.#world
-      accepted = new RejectedConnection({ connection, clock, waitMs: refusedAfterMs, onGone })
-    } else {
-      const connectionId = this.#nextConnectionId++
-      accepted = open({ connectionId, listener, connection, principal, onGone })
-      if (waitMs > 0) accepted.throttle(waitMs)
+      connection.pause()
+      return { ...IGNORE, onClose: this.#rejectLater(listener, connection, refusedAfterMs) }
     }
+    this.counts.add(listener, address)
+    const onGone = () => this.#onGone(accepted, listener, address)
+    const connectionId = this.#nextConnectionId++
+    const accepted = open({ connectionId, listener, connection, principal, onGone })
+    if (waitMs > 0) accepted.throttle(waitMs)
     this.#connections.add(accepted)
     this.#sweep ??= this.#startSweep()
     return accepted
@@ -428,7 +436,7 @@ export class KafkaServer {
 
   #rejectConnection(
     listener: string,
-    connection: Pick<Connection, 'remote' | 'remoteAddress' | 'destroy'>,
+    connection: Unserved,
     reason: 'stopping' | 'limit' | 'denied' | 'descriptors',
   ): ConnectionHandler {
     this.probe.onRejected(listener, reason === 'descriptors' ? 'limit' : reason)
@@ -462,7 +470,7 @@ export class KafkaServer {
       else log()
     }
     connection.destroy()
-    return { onBytes() {}, onDrain() {}, onClose() {} }
+    return IGNORE
   }
 
   #onGone(connection: ManagedConnection, listener: string, address: string): void {

@@ -63,11 +63,6 @@ export class ResponseWriter {
     this.buffer = this.#chunk.buffer
   }
 
-  /** Size of the current response so far. */
-  get sizeBytes(): number {
-    return this.position - this.#start
-  }
-
   /** The write position relative to the start of the current response. */
   get offset(): number {
     return this.position - this.#start
