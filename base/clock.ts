@@ -27,3 +27,15 @@ export function delay(clock: Clock, delayMs: number): Promise<void> {
     clock.after(delayMs, resolve)
   })
 }
+
+/** Settles like `work`, or resolves with undefined after `limitMs`. The work then continues. */
+export function unlessLate<T>(
+  clock: Clock,
+  limitMs: number,
+  work: Promise<T>,
+): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const timer = clock.after(limitMs, () => resolve(undefined))
+    void work.then(resolve, reject).finally(() => timer.cancel())
+  })
+}

@@ -12,6 +12,7 @@ export function bytesText(bytes: number): string {
 export function durationText(ms: number): string {
   if (ms < 1000) return `${Math.round(ms)} ms`
   if (ms < 120_000) return `${Math.round(ms / 1000)} s`
+  if (ms >= 172_800_000) return `${Math.floor(ms / 86_400_000)} days`
   return ms < 7_200_000 ? `${Math.round(ms / 60_000)} min` : `${(ms / 3_600_000).toFixed(1)} h`
 }
 

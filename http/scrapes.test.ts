@@ -101,6 +101,8 @@ function nodeWith(partitionCount: number, level = 'auto'): Node {
       },
     },
     mirror: { copies: [] },
+    backups: {},
+    schemas: { probe: { responses: [] } },
     census: new GroupCensus({
       clock: realClock,
       groups: { stats: () => [] },

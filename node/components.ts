@@ -150,7 +150,6 @@ export abstract class Components {
           this.coordinators.shares.fetches.partitions.find({ groupId, topicId, partition })
             ?.inFlight,
       }),
-      logEnds: member.logEnds,
       image: () => quorum.image,
       peer: (id) => member.mesh.peer(id),
     })

@@ -52,7 +52,7 @@ export interface NodeView {
   readonly store: { readonly lastEnd: 'none' | 'stopped' | 'crashed' }
   readonly replicationProbe: { readonly objections: number }
   readonly backups?: { readonly ageMs: number | undefined; readonly intervalMs: number | undefined }
-  readonly lags: Pick<ClusterLags, 'measure' | 'measureWaiting' | 'highWatermarks'>
+  readonly lags: Pick<ClusterLags, 'measure' | 'measureWaiting'>
   readonly census: GroupCensus
   readonly throughput: Pick<ClusterThroughput, 'read'>
   readonly schemas: SchemaRegistry

@@ -719,7 +719,7 @@ describe('console', () => {
       }`)
       await tab.visit('')
       await logIn('alice', password)
-      await tab.sees('The cluster is healthy')
+      await tab.sees('No problems found')
       await tab.assertAccessible()
       const drawn = await tab.page.evaluate<string[]>('window.drawn')
       const labels = drawn.filter((text) => String(text).includes(':'))

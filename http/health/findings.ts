@@ -3,15 +3,14 @@
 import { durationText } from '../../base/units.ts'
 import { MAX_WAIT_DEFAULT_MS } from '../../kafka/config/group-settings.ts'
 import { rankOf } from '../../node/health/findings/catalogue.ts'
-import { LISTED_PER_KIND_MAX } from '../../node/health/findings/finding.ts'
 import { detailsOf, visible } from '../../node/health/findings/visibility.ts'
 import { availabilityFindings } from '../../node/health/rules/availability.ts'
 import { groupedByCause } from '../../node/health/rules/causes.ts'
 import { DISK_HISTORY_MIN_MS } from '../../node/health/rules/disk-filling.ts'
 import type { Sampler } from '../../node/health/sampler.ts'
-import { HOT_MINUTES } from '../../node/health/samples/inflows.ts'
 import { isRunning } from '../../node/health/samples/metadata.ts'
 import { MINUTE_MS } from '../../node/health/samples/series.ts'
+import { HOT_MINUTES } from '../../node/health/samples/traffic.ts'
 import type { Judged } from '../../node/health/verdict.ts'
 import { NO_CONTROLLER, verdictOf } from '../../node/health/verdict.ts'
 import type { Finding, Findings } from '../api/diagnosis.ts'
@@ -46,7 +45,6 @@ interface NodeReport {
   readonly stalls: readonly Stall[]
   /** Older releases require this field, and look for hot partitions in its topics. */
   readonly busyTopics: readonly never[]
-  readonly undecidedTopics?: readonly string[]
   readonly historyMs: number
 }
 
@@ -68,9 +66,6 @@ export class ClusterFindings {
           judged: permissions.allows('describe', 'cluster') ? sortsOf(all) : [],
           stalls: stallsOf(all, node, permissions),
           busyTopics: [],
-          undecidedTopics: sampler.undecidedTopics.filter((topic) =>
-            permissions.allows('describe', 'topic', topic),
-          ),
           historyMs: sampler.historyMs,
         }
       },
@@ -181,17 +176,10 @@ function limited(
 }
 
 function shortHistories(reports: ReadonlyMap<number, NodeReport>): Findings['unknown'] {
-  const undecidedTopics = [
-    ...new Set([...reports.values()].flatMap((one) => one.undecidedTopics ?? [])),
-  ]
   return Object.entries(HISTORY_NEEDED_MS).flatMap(([kind, neededMs]) => {
     const ids = [...reports].filter(([, one]) => one.historyMs < neededMs).map(([id]) => id)
-    if (ids.length > 0) {
-      const nodes = ids.length === 1 ? `Node ${ids[0]} has` : `Nodes ${ids.join(', ')} have`
-      return [{ kind, reason: `${nodes} less than ${durationText(neededMs)} of samples.` }]
-    }
-    if (kind !== 'hot-partition' || undecidedTopics.length === 0) return []
-    const topics = undecidedTopics.slice(0, LISTED_PER_KIND_MAX).join(', ')
-    return [{ kind, reason: `Some partitions of ${topics} have no leader, or a new one.` }]
+    if (ids.length === 0) return []
+    const nodes = ids.length === 1 ? `Node ${ids[0]} has` : `Nodes ${ids.join(', ')} have`
+    return [{ kind, reason: `${nodes} less than ${durationText(neededMs)} of samples.` }]
   })
 }

@@ -36,8 +36,7 @@ import { rejectedRequests, unmatchableRejection } from './rules/rejected-request
 import { loadCrashes } from './samples/crashes.ts'
 import { DiskSamples } from './samples/disks.ts'
 import { GroupSamples } from './samples/groups.ts'
-import { IsrDepartures } from './samples/isr-departures.ts'
-import { isRunning, partitionCountsOf } from './samples/metadata.ts'
+import { IsrDepartures, isRunning, partitionCountsOf } from './samples/metadata.ts'
 import { QueueSamples } from './samples/queues.ts'
 import { MINUTE_MS, SAMPLE_MS, Series } from './samples/series.ts'
 import { TrafficComparison } from './samples/traffic.ts'
@@ -46,14 +45,10 @@ export const HEALTH_KINDS: readonly string[] = [...FINDING_KINDS, ...WARNING_KIN
 
 type SampledWorld = Pick<World, 'disk' | 'logger' | 'certificateEndsMs' | 'tlsFailures'>
 
-const decided = <T>(found: T[] | 'unknown'): T[] => (found === 'unknown' ? [] : found)
-
 export class Sampler {
   readonly groups: GroupSamples
   readonly queues: QueueSamples
   readonly events: EventLog
-  /** The busy topics for which the rate of some partition is not known. */
-  undecidedTopics: readonly string[] = []
   readonly #traffic: TrafficComparison
   readonly #disks: DiskSamples
   readonly #crashesMs: Promise<number[]>
@@ -162,19 +157,15 @@ export class Sampler {
     const local = [...this.#localFindings(atMs)]
     const [traffic] = await Promise.all([this.#traffic.sample(atMs), this.groups.sample(atMs)])
     const inflows = traffic.nodes.flatMap((one) => one.inflows)
-    const hot = [...groupBy(inflows, ({ topic }) => topic)].map(([topic, some]) => {
-      const count = quorum.image.topics.get(topic)?.partitions.length ?? 0
-      return { topic, found: hotPartitions(some, count) }
-    })
-    this.undecidedTopics = hot.flatMap(({ topic, found }) => (found === 'unknown' ? topic : []))
+    const hot = [...groupBy(inflows, ({ topic }) => topic)].flatMap(([topic, some]) =>
+      hotPartitions(some, quorum.image.topics.get(topic)?.partitions.length ?? 0),
+    )
     const all = [
       ...local,
       ...nodeCrashing(nodeId, await this.#crashesMs, this.#clock.nowMs()),
       ...(health.isOutdated ? [] : leaderWithoutClients(nodeId, traffic)),
-      ...hot
-        .flatMap(({ found }) => decided(found))
-        .filter(({ subject }) => subject.node === nodeId),
-      ...this.#disks.sample(atMs).map(diskFilling).flatMap(decided),
+      ...hot.filter(({ subject }) => subject.node === nodeId),
+      ...this.#disks.sample(atMs).flatMap(diskFilling),
       ...this.groups.findings(),
     ]
     this.events.addFindings(this.#findings.update(all, atMs))

@@ -1,7 +1,7 @@
 import { errorName } from '../../base/wire/errors.ts'
 import { MISMATCHES } from '../../kafka/coordinator/snapshots/log-table.ts'
 import { STORE_OPERATIONS } from '../../kafka/coordinator/timed-kv.ts'
-import { type Family, type Source, single } from './source.ts'
+import { type Family, labelled, type Source, single } from './source.ts'
 
 /** With more committed offsets than this, lag is reported per topic instead of per partition. */
 const OFFSET_SERIES_MAX = 10_000
@@ -32,16 +32,13 @@ const GROUPS: readonly Family[] = [
       }
     },
   },
-  {
-    name: 'odradek_group_rebalances_total',
-    type: 'counter',
-    help: 'Group rebalances started, by reason.',
-    collect({ node }, emit) {
-      for (const [reason, count] of Object.entries(node.groups.probe.rebalances)) {
-        emit({ reason }, count)
-      }
-    },
-  },
+  labelled(
+    'odradek_group_rebalances_total',
+    'counter',
+    'Group rebalances started, by reason.',
+    'reason',
+    ({ node }) => Object.entries(node.groups.probe.rebalances),
+  ),
   {
     name: 'odradek_group_rebalance_seconds',
     type: 'histogram',

@@ -140,7 +140,7 @@ const REPLICA_MANAGER: readonly Family[] = [
   gauge(
     'kafka_server_replicamanager_offlinereplicacount',
     'Number of offline replicas on this broker.',
-    ({ node }) => [...node.partitions.all()].filter(({ state }) => state === 'failed').length,
+    (source) => source.failedLogs().length,
   ),
 ]
 
@@ -315,7 +315,7 @@ function flow(name: string, help: string, read: (partition: Partition) => number
     type: 'counter',
     help,
     collect(source, emit) {
-      const sums = sumsByTopic(source, read)
+      const sums = sumsByTopic(source.led(), read)
       emit(
         {},
         [...sums.values()].reduce((total, sum) => total + sum, 0),

@@ -1,20 +1,18 @@
 /** Metrics for the logs on this node's disks. */
+
 import type { Histogram } from '../../base/metrics.ts'
-import { type Family, type Source, single } from './source.ts'
+import type { Partition } from '../../replication/partition.ts'
+import { type Family, labelled, type Source, single, sumsByTopic } from './source.ts'
 
 const SIZES: readonly Family[] = [
-  {
-    name: 'odradek_log_size_bytes',
-    type: 'gauge',
-    help: 'Size of the logs on this node in bytes, by topic.',
-    collect: (source, emit) => perTopic(source, emit, (log) => log.sizeBytes()),
-  },
-  {
-    name: 'odradek_log_segments',
-    type: 'gauge',
-    help: 'Number of log segments on this node, by topic.',
-    collect: (source, emit) => perTopic(source, emit, (log) => log.segmentCount()),
-  },
+  byTopic(
+    'odradek_log_size_bytes',
+    'Size of the logs on this node in bytes, by topic.',
+    ({ log }) => log.sizeBytes(),
+  ),
+  byTopic('odradek_log_segments', 'Number of log segments on this node, by topic.', ({ log }) =>
+    log.segmentCount(),
+  ),
   single(
     'odradek_producer_states',
     'gauge',
@@ -86,18 +84,14 @@ const WORK: readonly Family[] = [
     'Log segments rolled because of their size or age.',
     ({ node }) => node.store.probe.rolledSegments,
   ),
-  {
-    name: 'odradek_log_segments_deleted_total',
-    type: 'counter',
-    help:
-      'Log segments deleted, by reason: time or size (retention), start_offset (below the ' +
+  labelled(
+    'odradek_log_segments_deleted_total',
+    'counter',
+    'Log segments deleted, by reason: time or size (retention), start_offset (below the ' +
       'log start offset) or compaction.',
-    collect({ node }, emit) {
-      for (const [reason, count] of Object.entries(node.store.probe.deletedSegments)) {
-        emit({ reason }, count)
-      }
-    },
-  },
+    'reason',
+    ({ node }) => Object.entries(node.store.probe.deletedSegments),
+  ),
 ]
 
 const FAILURES: readonly Family[] = [
@@ -138,11 +132,7 @@ const FAILURES: readonly Family[] = [
     'odradek_log_failed',
     'gauge',
     'Number of logs that are offline because an open, write or fsync failed.',
-    ({ node }) => {
-      let count = node.store.failedLogs().length
-      for (const partition of node.partitions.all()) if (partition.state === 'failed') count++
-      return count
-    },
+    (source) => source.failedLogs().length,
   ),
   single(
     'odradek_log_full_disk_refusals_total',
@@ -198,30 +188,16 @@ const COMPACTION: readonly Family[] = [
 
 export const LOG_FAMILIES: readonly Family[] = [...SIZES, ...WORK, ...COMPACTION, ...FAILURES]
 
-type ScrapedLog = { sizeBytes(): number; segmentCount(): number }
-
-function perTopic(
-  source: Source,
-  emit: (labels: { topic: string }, value: number) => void,
-  read: (log: ScrapedLog) => number,
-): void {
-  if (source.level === 'none') return
-  const sums = new Map<string, number>()
-  for (const { topic, log } of source.node.partitions.all()) {
-    sums.set(topic, (sums.get(topic) ?? 0) + read(log))
-  }
-  for (const [topic, sum] of sums) emit({ topic }, sum)
+function byTopic(name: string, help: string, read: (replica: Partition) => number): Family {
+  return labelled(name, 'gauge', help, 'topic', ({ level, node }) =>
+    level === 'none' ? [] : sumsByTopic(node.partitions.all(), read),
+  )
 }
 
 /** All log directories share one histogram, so `dir` is 'all' if there are several. */
 function perDirectory(name: string, help: string, read: (source: Source) => Histogram): Family {
-  return {
-    name,
-    type: 'histogram',
-    help,
-    collect(source, emit) {
-      const directories = source.node.settings.logDirectories
-      emit({ dir: directories.length === 1 ? directories[0]! : 'all' }, read(source))
-    },
-  }
+  return labelled(name, 'histogram', help, 'dir', (source) => {
+    const directories = source.node.settings.logDirectories
+    return [[directories.length === 1 ? directories[0]! : 'all', read(source)]]
+  })
 }

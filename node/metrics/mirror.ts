@@ -1,6 +1,8 @@
 /** Metrics for the mirror. Each node reports the partitions that it leads. */
+
 import { lagOf, type PartitionStatus } from '../../base/wire/messages/mirror.ts'
 import type { Family } from './source.ts'
+import { labelled, sumsByTopic } from './source.ts'
 
 /** A topic has no series while `read` returns undefined for one of its partitions. */
 function byTopic(
@@ -8,14 +10,11 @@ function byTopic(
   help: string,
   read: (status: PartitionStatus) => number | undefined,
 ): Family {
-  const collect: Family['collect'] = ({ node }, emit) => {
-    const sums = new Map<string, number>()
-    for (const { term, status } of node.mirror?.copies ?? []) {
-      sums.set(term.topic, (sums.get(term.topic) ?? 0) + (read(status) ?? Number.NaN))
-    }
-    for (const [topic, sum] of sums) if (!Number.isNaN(sum)) emit({ topic }, sum)
-  }
-  return { name, type: 'gauge', help, collect }
+  return labelled(name, 'gauge', help, 'topic', ({ node }) => {
+    const copies = node.mirror.copies.map(({ term, status }) => ({ topic: term.topic, status }))
+    const sums = sumsByTopic(copies, ({ status }) => read(status) ?? Number.NaN)
+    return [...sums].filter(([, sum]) => !Number.isNaN(sum))
+  })
 }
 
 export const MIRROR_FAMILIES: readonly Family[] = [

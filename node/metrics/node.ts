@@ -2,7 +2,7 @@
 
 import { getHeapStatistics } from 'node:v8'
 import { REVISION, VERSION } from '../version.ts'
-import { type Family, ofController, single } from './source.ts'
+import { type Family, labelled, ofController, secondsOf, single } from './source.ts'
 
 /** No node is ever `recovering`. The series remains for the queries that name it. */
 const STATES = ['starting', 'recovering', 'fenced', 'running', 'draining']
@@ -73,17 +73,13 @@ const WORKERS: readonly Family[] = [
 ]
 
 const CLOCK: readonly Family[] = [
-  {
-    name: 'odradek_certificate_expiry_timestamp_seconds',
-    type: 'gauge',
-    help:
-      'Earliest expiry time of the TLS certificate of this node and of the CAs that it relies ' +
+  single(
+    'odradek_certificate_expiry_timestamp_seconds',
+    'gauge',
+    'Earliest expiry time of the TLS certificate of this node and of the CAs that it relies ' +
       'on, as a Unix timestamp. Absent if the node has no certificate.',
-    collect(source, emit) {
-      const endsMs = source.certificateEndsMs()
-      if (endsMs !== undefined) emit({}, endsMs / 1000)
-    },
-  },
+    (source) => secondsOf(source.certificateEndsMs()),
+  ),
   single(
     'odradek_clock_ahead_seconds',
     'gauge',
@@ -188,14 +184,10 @@ const DISKS: readonly Family[] = [
     name: 'odradek_disk_readonly',
     type: 'gauge',
     help: '1 if a log in this directory is offline after a storage failure, otherwise 0.',
-    collect({ node }, emit) {
-      for (const dir of node.settings.logDirectories) {
-        let hasFailedLog = node.store.failedLogs().some(({ directory }) => isWithin(directory, dir))
-        for (const partition of node.partitions.all()) {
-          if (partition.state === 'failed' && isWithin(partition.log.directory, dir))
-            hasFailedLog = true
-        }
-        emit({ dir }, hasFailedLog ? 1 : 0)
+    collect(source, emit) {
+      const failed = source.failedLogs()
+      for (const dir of source.node.settings.logDirectories) {
+        emit({ dir }, Number(failed.some((path) => path.startsWith(`${dir}/`))))
       }
     },
   },
@@ -211,15 +203,7 @@ export const NODE_FAMILIES: readonly Family[] = [
 ]
 
 function ofDisk(name: string, help: string, field: 'sizeBytes' | 'freeBytes'): Family {
-  const collect: Family['collect'] = ({ node }, emit) => {
-    for (const dir of node.settings.logDirectories) {
-      const space = node.health.spaces.get(dir)
-      if (space !== undefined) emit({ dir }, space[field])
-    }
-  }
-  return { name, type: 'gauge', help, collect }
-}
-
-function isWithin(path: string, directory: string): boolean {
-  return path.startsWith(`${directory}/`)
+  return labelled(name, 'gauge', help, 'dir', ({ node }) =>
+    node.settings.logDirectories.map((dir) => [dir, node.health.spaces.get(dir)?.[field]]),
+  )
 }

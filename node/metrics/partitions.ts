@@ -16,7 +16,7 @@ import {
 } from '../../base/wire/errors.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { NodeCounts } from '../health/samples/metadata.ts'
-import { type Family, perPartition, single, sumsByTopic } from './source.ts'
+import { type Family, labelled, perPartition, single, sumsByTopic } from './source.ts'
 
 type Reading = readonly [
   name: string,
@@ -71,16 +71,10 @@ const REASONS: ReadonlyMap<number, string> = new Map([
 ])
 
 const PER_TOPIC: readonly Family[] = [
-  ...FLOWS.map(
-    ([name, type, help, read]): Family => ({
-      name: `odradek_topic_${name}`,
-      type,
-      help,
-      collect(source, emit) {
-        if (source.level === 'none') return
-        for (const [topic, sum] of sumsByTopic(source, read)) emit({ topic }, sum)
-      },
-    }),
+  ...FLOWS.map(([name, type, help, read]) =>
+    labelled(`odradek_topic_${name}`, type, help, 'topic', (source) =>
+      source.level === 'none' ? [] : sumsByTopic(source.led(), read),
+    ),
   ),
   {
     name: 'odradek_topic_batches_in_total',
@@ -89,7 +83,7 @@ const PER_TOPIC: readonly Family[] = [
     collect(source, emit) {
       if (source.level === 'none') return
       for (const [at, codec] of CODECS.entries()) {
-        const sums = sumsByTopic(source, ({ traffic }) => traffic.batchesIn[at] || undefined)
+        const sums = sumsByTopic(source.led(), ({ traffic }) => traffic.batchesIn[at] || undefined)
         for (const [topic, sum] of sums) emit({ topic, codec }, sum)
       }
     },

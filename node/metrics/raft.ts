@@ -1,5 +1,7 @@
 /** Metrics for the metadata quorum's Raft group, elections, and RPCs between nodes. */
+
 import type { Family, Source } from './source.ts'
+import { labelled, single } from './source.ts'
 
 const RPC: readonly Family[] = [
   {
@@ -26,16 +28,14 @@ const RPC: readonly Family[] = [
 
 export const RAFT_FAMILIES: readonly Family[] = [
   ...RPC,
-  {
-    name: 'odradek_leader_elections_total',
-    type: 'counter',
-    help:
-      'Partition leader elections performed by this node as the controller, by type. ' +
+  labelled(
+    'odradek_leader_elections_total',
+    'counter',
+    'Partition leader elections performed by this node as the controller, by type. ' +
       'Unclean elections can lose records.',
-    collect({ node }, emit) {
-      for (const [type, count] of Object.entries(node.elections)) emit({ type }, count)
-    },
-  },
+    'type',
+    ({ node }) => Object.entries(node.elections),
+  ),
   counted(
     'odradek_raft_leader_changes_total',
     'Leader changes of the metadata quorum observed by this node.',
@@ -94,14 +94,13 @@ export const RAFT_FAMILIES: readonly Family[] = [
     help: 'Duration of an fsync of the metadata log on this node.',
     collect: ({ node }, emit) => emit({}, node.raftProbe.syncSeconds),
   },
-  {
-    name: 'odradek_raft_peer_rtt_seconds',
-    type: 'histogram',
-    help: 'Round-trip time of Raft heartbeats from the quorum leader, by peer.',
-    collect({ node }, emit) {
-      for (const [peer, seconds] of node.raftProbe.roundTrips) emit({ peer: String(peer) }, seconds)
-    },
-  },
+  labelled(
+    'odradek_raft_peer_rtt_seconds',
+    'histogram',
+    'Round-trip time of Raft heartbeats from the quorum leader, by peer.',
+    'peer',
+    ({ node }) => node.raftProbe.roundTrips,
+  ),
   {
     name: 'odradek_raft_messages_total',
     type: 'counter',
@@ -120,5 +119,5 @@ export const RAFT_FAMILIES: readonly Family[] = [
 ]
 
 function counted(name: string, help: string, read: (source: Source) => number): Family {
-  return { name, type: 'counter', help, collect: (source, emit) => emit({}, read(source)) }
+  return single(name, 'counter', help, read)
 }

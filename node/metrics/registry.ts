@@ -3,32 +3,27 @@
 import type { MetricType } from '../../base/metrics.ts'
 import type { Node } from '../node.ts'
 import type { Family } from './source.ts'
-
-type ScrapedRegistry = NonNullable<Node['schemas']>
+import { labelled, single } from './source.ts'
 
 function ofRegistry(
   name: string,
   type: MetricType,
   help: string,
-  read: (registry: ScrapedRegistry, node: Node) => number,
+  read: (registry: Node['schemas']) => number,
 ): Family {
-  const collect: Family['collect'] = ({ node }, emit) => {
-    if (node.schemas?.isFollowing) emit({}, read(node.schemas, node))
-  }
-  return { name, type, help, collect }
+  return single(name, type, help, ({ node }) =>
+    node.schemas.isFollowing ? read(node.schemas) : undefined,
+  )
 }
 
 export const REGISTRY_FAMILIES: readonly Family[] = [
-  {
-    name: 'odradek_schema_registry_responses_total',
-    type: 'counter',
-    help: "Responses of the schema registry's REST API, by HTTP status.",
-    collect: ({ node }, emit) => {
-      for (const [status, count] of node.schemas?.probe.responses ?? []) {
-        emit({ status: String(status) }, count)
-      }
-    },
-  },
+  labelled(
+    'odradek_schema_registry_responses_total',
+    'counter',
+    "Responses of the schema registry's REST API, by HTTP status.",
+    'status',
+    ({ node }) => node.schemas.probe.responses,
+  ),
   ofRegistry(
     'odradek_schema_registry_leader_active',
     'gauge',

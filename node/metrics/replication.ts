@@ -2,7 +2,7 @@
 
 import type { Partition } from '../../replication/partition.ts'
 import { RULES } from '../../storage/log/integrity/doubts.ts'
-import { type Family, type Source, single } from './source.ts'
+import { type Family, labelled, type Source, single } from './source.ts'
 
 interface Follower {
   readonly partition: Partition
@@ -92,16 +92,14 @@ const REPLICAS: readonly Family[] = [
       'quarantine committed records before truncation.',
     (source) => replicasInDoubt(source).get('quarantine-blocked')!,
   ),
-  {
-    name: 'odradek_replicas_in_doubt',
-    type: 'gauge',
-    help:
-      'Number of replicas on this node whose integrity is in doubt, by kind of doubt. Each kind ' +
+  labelled(
+    'odradek_replicas_in_doubt',
+    'gauge',
+    'Number of replicas on this node whose integrity is in doubt, by kind of doubt. Each kind ' +
       'has an automatic remedy, except for storage-failed and missing-log.',
-    collect(source, emit) {
-      for (const [kind, count] of replicasInDoubt(source)) emit({ kind }, count)
-    },
-  },
+    'kind',
+    replicasInDoubt,
+  ),
   single(
     'odradek_replica_fetch_errors_total',
     'counter',

@@ -1,8 +1,9 @@
 /** Metrics for the Kafka server: requests by API, connections and delayed requests. */
+
 import type { Histogram } from '../../base/metrics.ts'
 import { errorName } from '../../base/wire/errors.ts'
 import type { ApiCounters } from '../../kafka/server/probe.ts'
-import { type Emit, type Family, type Source, single } from './source.ts'
+import { type Family, labelled, type Source, single } from './source.ts'
 
 const REQUESTS: readonly Family[] = [
   {
@@ -108,18 +109,20 @@ const REQUESTS: readonly Family[] = [
 ]
 
 const CONNECTIONS: readonly Family[] = [
-  {
-    name: 'odradek_connections',
-    type: 'gauge',
-    help: 'Number of open client connections, by listener.',
-    collect: ({ node }, emit) => perListener(node.server.probe.openConnections, emit),
-  },
-  {
-    name: 'odradek_connections_opened_total',
-    type: 'counter',
-    help: 'Client connections accepted, by listener.',
-    collect: ({ node }, emit) => perListener(node.server.probe.openedConnections, emit),
-  },
+  labelled(
+    'odradek_connections',
+    'gauge',
+    'Number of open client connections, by listener.',
+    'listener',
+    ({ node }) => node.server.probe.openConnections,
+  ),
+  labelled(
+    'odradek_connections_opened_total',
+    'counter',
+    'Client connections accepted, by listener.',
+    'listener',
+    ({ node }) => node.server.probe.openedConnections,
+  ),
   {
     name: 'odradek_connections_closed_total',
     type: 'counter',
@@ -159,32 +162,26 @@ const CONNECTIONS: readonly Family[] = [
 ]
 
 const QUOTAS: readonly Family[] = [
-  {
-    name: 'odradek_throttled_seconds_total',
-    type: 'counter',
-    help:
-      'Throttle time imposed on clients that exceeded a quota, by quota type. The ' +
+  labelled(
+    'odradek_throttled_seconds_total',
+    'counter',
+    'Throttle time imposed on clients that exceeded a quota, by quota type. The ' +
       'controller quota limits partition creation and deletion, and is counted by the ' +
       'active controller.',
-    collect({ node }, emit) {
-      for (const [quota, seconds] of Object.entries(node.throttledSeconds)) {
-        emit({ quota }, seconds)
-      }
-    },
-  },
+    'quota',
+    ({ node }) => Object.entries(node.throttledSeconds),
+  ),
 ]
 
-const TELEMETRY: Family = {
-  name: 'odradek_telemetry_pushes_total',
-  type: 'counter',
-  help:
-    'Pushes of client metrics, by result. All but exported were dropped. failed: the collector ' +
+const TELEMETRY: Family = labelled(
+  'odradek_telemetry_pushes_total',
+  'counter',
+  'Pushes of client metrics, by result. All but exported were dropped. failed: the collector ' +
     'did not accept the push in time; overflowed: the export queue was full; too_large and ' +
     'corrupt: the push was rejected.',
-  collect({ node }, emit) {
-    for (const [result, count] of Object.entries(node.telemetryPushes)) emit({ result }, count)
-  },
-}
+  'result',
+  ({ node }) => Object.entries(node.telemetryPushes),
+)
 
 export const SERVER_FAMILIES: readonly Family[] = [
   ...REQUESTS,
@@ -199,18 +196,10 @@ function* apis({ node }: Source): Generator<ApiCounters> {
 
 /** Omits APIs that have had no request, since each would add 15 lines. */
 function perApi(name: string, help: string, read: (api: ApiCounters) => Histogram): Family {
-  return {
-    name,
-    type: 'histogram',
-    help,
-    collect(source, emit) {
-      for (const api of apis(source)) {
-        if (api.succeeded + api.failed > 0) emit({ api: api.name }, read(api))
-      }
-    },
-  }
-}
-
-function perListener(counts: ReadonlyMap<string, number>, emit: Emit): void {
-  for (const [listener, count] of counts) emit({ listener }, count)
+  return labelled(name, 'histogram', help, 'api', (source) =>
+    [...apis(source)].map((api) => [
+      api.name,
+      api.succeeded + api.failed > 0 ? read(api) : undefined,
+    ]),
+  )
 }

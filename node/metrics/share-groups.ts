@@ -1,4 +1,5 @@
 /** Metrics for the share-partitions that this node leads. Their lag is reported in groups.ts. */
+
 import type { Labels } from '../../base/metrics.ts'
 import type { LedPartition } from '../../kafka/coordinator/share/leader/led-partition.ts'
 import type { QueuePartition } from '../../kafka/coordinator/share/queue/queue-partition.ts'
@@ -8,7 +9,7 @@ import {
   AVAILABLE,
   WITHHELD,
 } from '../../kafka/coordinator/share/state-batches.ts'
-import { type Emit, type Family, type Source, single } from './source.ts'
+import { type Emit, type Family, labelled, type Source, single } from './source.ts'
 
 const STATES = {
   available: AVAILABLE,
@@ -36,17 +37,14 @@ export const SHARE_GROUP_FAMILIES: readonly Family[] = [
       emit({ attempt: 'retry' }, redelivered)
     },
   },
-  {
-    name: 'odradek_share_acknowledgements_total',
-    type: 'counter',
-    help:
-      'Acknowledged records of share groups, by type: accept, release, reject, renew or gap. ' +
+  labelled(
+    'odradek_share_acknowledgements_total',
+    'counter',
+    'Acknowledged records of share groups, by type: accept, release, reject, renew or gap. ' +
       'A job that a worker has dead-lettered counts as rejected.',
-    collect(source, emit) {
-      for (const [type, count] of Object.entries(probeOf(source).acknowledged))
-        emit({ type }, count)
-    },
-  },
+    'type',
+    (source) => Object.entries(probeOf(source).acknowledged),
+  ),
   single(
     'odradek_share_abandoned_records_total',
     'counter',

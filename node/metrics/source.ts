@@ -79,6 +79,14 @@ export class Source {
     for (const partition of partitions.all()) if (partition.isLeader) yield partition
   }
 
+  /** The directories of the logs that are offline after a storage failure. */
+  failedLogs(): string[] {
+    const failed = [...this.node.partitions.all()].filter(({ state }) => state === 'failed')
+    return [...this.node.store.failedLogs(), ...failed.map(({ log }) => log)].map(
+      (one) => one.directory,
+    )
+  }
+
   get isController(): boolean {
     return this.node.quorum.leaderId === this.node.settings.nodeId
   }
@@ -96,22 +104,39 @@ export class Source {
   }
 }
 
-/** Defines a family with a single series. */
+/** Defines a family with a single series, or with none while `read` returns undefined. */
 export function single(
   name: string,
   type: MetricType,
   help: string,
-  read: (source: Source) => number,
+  read: (source: Source) => number | Histogram | undefined,
 ): Family {
-  return { name, type, help, collect: (source, emit) => emit({}, read(source)) }
+  const collect: Family['collect'] = (source, emit) => {
+    const value = read(source)
+    if (value !== undefined) emit({}, value)
+  }
+  return { name, type, help, collect }
+}
+
+/** Defines a family with a series for each value of one label. */
+export function labelled(
+  name: string,
+  type: MetricType,
+  help: string,
+  label: string,
+  read: (source: Source) => Iterable<readonly [string | number, number | Histogram | undefined]>,
+): Family {
+  const collect: Family['collect'] = (source, emit) => {
+    for (const [key, value] of read(source)) {
+      if (value !== undefined) emit({ [label]: String(key) }, value)
+    }
+  }
+  return { name, type, help, collect }
 }
 
 /** Defines a gauge of the whole cluster, which only the active controller reports. */
 export function ofController(name: string, help: string, read: (source: Source) => number): Family {
-  const collect: Family['collect'] = (source, emit) => {
-    if (source.isController) emit({}, read(source))
-  }
-  return { name, type: 'gauge', help, collect }
+  return single(name, 'gauge', help, (source) => (source.isController ? read(source) : undefined))
 }
 
 /** Defines a family with a series for each partition that this node leads. */
@@ -132,15 +157,18 @@ export function perPartition(
   return { name, type, help, collect }
 }
 
-/** Adds up a value over the partitions that this node leads. Undefined values are left out. */
-export function sumsByTopic(
-  source: Source,
-  read: (partition: Partition) => number | undefined,
+/** Undefined values are left out. */
+export function sumsByTopic<T extends { readonly topic: string }>(
+  items: Iterable<T>,
+  read: (item: T) => number | undefined,
 ): Map<string, number> {
   const sums = new Map<string, number>()
-  for (const partition of source.led()) {
-    const value = read(partition)
-    if (value !== undefined) sums.set(partition.topic, (sums.get(partition.topic) ?? 0) + value)
+  for (const item of items) {
+    const value = read(item)
+    if (value !== undefined) sums.set(item.topic, (sums.get(item.topic) ?? 0) + value)
   }
   return sums
 }
+
+export const secondsOf = (ms: number | undefined) =>
+  ms === undefined ? undefined : Math.floor(ms / 1000)

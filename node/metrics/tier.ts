@@ -1,33 +1,13 @@
 /** Metrics for the object store, tiers and backups. */
 
-import type { MetricType } from '../../base/metrics.ts'
 import type { TierPointer } from '../../storage/tier/format.ts'
-import type { Node } from '../node.ts'
 import type { Family } from './source.ts'
-import { sumsByTopic } from './source.ts'
-
-type ScrapedTier = NonNullable<Node['tier']>
-
-/** Defines a family with one series, or none if `read` returns undefined. */
-function ofStore(
-  name: string,
-  type: MetricType,
-  help: string,
-  read: (tier: ScrapedTier, node: Node) => number | undefined,
-): Family {
-  const collect: Family['collect'] = ({ node }, emit) => {
-    const value = node.tier && read(node.tier, node)
-    if (value !== undefined) emit({}, value)
-  }
-  return { name, type, help, collect }
-}
+import { labelled, secondsOf, single, sumsByTopic } from './source.ts'
 
 function byOperation(name: string, help: string, field: 'requests' | 'errors'): Family {
-  const collect: Family['collect'] = ({ node }, emit) => {
-    const counts = node.tier?.bucket.probe[field] ?? {}
-    for (const [operation, count] of Object.entries<number>(counts)) emit({ operation }, count)
-  }
-  return { name, type: 'counter', help, collect }
+  return labelled(name, 'counter', help, 'operation', ({ node }) =>
+    Object.entries<number>(node.tier?.bucket.probe[field] ?? {}),
+  )
 }
 
 /** Defines a gauge that adds up the tiered partitions of each topic that this node leads. */
@@ -36,18 +16,13 @@ function byTopic(
   help: string,
   read: (pointer: TierPointer, highWatermark: number) => number,
 ): Family {
-  const collect: Family['collect'] = (source, emit) => {
-    if (source.node.tier === undefined) return
-    const sums = sumsByTopic(source, ({ topic, index, highWatermark }) => {
+  return labelled(name, 'gauge', help, 'topic', (source) =>
+    sumsByTopic(source.node.tier ? source.led() : [], ({ topic, index, highWatermark }) => {
       const pointer = source.node.partitions.image.topics.get(topic)?.partitions[index]?.tier
       return pointer && read(pointer, highWatermark)
-    })
-    for (const [topic, sum] of sums) emit({ topic }, sum)
-  }
-  return { name, type: 'gauge', help, collect }
+    }),
+  )
 }
-
-const secondsOf = (ms: number | undefined) => (ms === undefined ? undefined : Math.floor(ms / 1000))
 
 export const TIER_FAMILIES: readonly Family[] = [
   byOperation('odradek_store_requests_total', 'Requests to the object store.', 'requests'),
@@ -56,49 +31,42 @@ export const TIER_FAMILIES: readonly Family[] = [
     'Requests to the object store that failed or returned corrupt bytes.',
     'errors',
   ),
-  ofStore(
+  single(
     'odradek_store_written_bytes_total',
     'counter',
     'Bytes written to the object store.',
-    ({ bucket }) => bucket.probe.writtenBytes,
+    ({ node }) => node.tier?.bucket.probe.writtenBytes,
   ),
-  ofStore(
+  single(
     'odradek_store_read_bytes_total',
     'counter',
     'Bytes read from the object store.',
-    ({ bucket }) => bucket.probe.readBytes,
+    ({ node }) => node.tier?.bucket.probe.readBytes,
   ),
-  {
-    name: 'odradek_store_outage_disk_seconds',
-    type: 'gauge',
-    help: 'While the object store is failing: how long the disks last at the current write rate.',
-    // A node that has tiered topics but no store in its settings fills its disks too.
-    collect({ node }, emit) {
-      const seconds = node.health.tier.diskSecondsLeft
-      if (seconds !== undefined) emit({}, seconds)
-    },
-  },
-  ofStore(
+  single(
+    'odradek_store_outage_disk_seconds',
+    'gauge',
+    'While the object store is failing: how long the disks last at the current write rate.', // A node that has tiered topics but no store in its settings fills its disks too.
+    ({ node }) => node.health.tier.diskSecondsLeft,
+  ),
+  single(
     'odradek_tier_cache_bytes',
     'gauge',
     'Memory in use for records that were read from the object store.',
-    ({ cache }) => cache.usedBytes,
+    ({ node }) => node.tier?.cache.usedBytes,
   ),
-  ofStore(
+  single(
     'odradek_backup_age_seconds',
     'gauge',
     "Age of the cluster's newest backup. Only the controller reports it, once there is a backup.",
-    (_, { backups }) => secondsOf(backups?.ageMs),
+    ({ node }) => node.tier && secondsOf(node.backups.ageMs),
   ),
-  {
-    name: 'odradek_backup_interval_seconds',
-    type: 'gauge',
-    help: 'The value of backup.interval.ms, from the controller, while backups are scheduled.',
-    collect({ node }, emit) {
-      const seconds = secondsOf(node.backups?.intervalMs)
-      if (seconds !== undefined) emit({}, seconds)
-    },
-  },
+  single(
+    'odradek_backup_interval_seconds',
+    'gauge',
+    'The value of backup.interval.ms, from the controller, while backups are scheduled.',
+    ({ node }) => secondsOf(node.backups.intervalMs),
+  ),
   byTopic(
     'odradek_tier_size_bytes',
     'Size of the tiers of the partitions that this node leads.',

@@ -1,17 +1,16 @@
 /** Metrics for the transactions that this node coordinates. */
-import { type Family, type Source, single } from './source.ts'
+import { type Family, labelled, type Source, single } from './source.ts'
 
 const SECOND_MS = 1000
 
 export const TRANSACTION_FAMILIES: readonly Family[] = [
-  {
-    name: 'odradek_transactions',
-    type: 'gauge',
-    help: 'Number of transactional IDs coordinated by this node, by transaction state.',
-    collect({ node }, emit) {
-      for (const [state, count] of node.transactions.counts()) emit({ state }, count)
-    },
-  },
+  labelled(
+    'odradek_transactions',
+    'gauge',
+    'Number of transactional IDs coordinated by this node, by transaction state.',
+    'state',
+    ({ node }) => node.transactions.counts(),
+  ),
   single(
     'odradek_transaction_oldest_open_seconds',
     'gauge',

@@ -1,4 +1,4 @@
-/** Builds the handler of a call between nodes. Every such call begins with the same handshake. */
+/** Handles and makes calls between nodes. Every such call begins with the same handshake. */
 import { RpcError, type RpcIdentity } from '../../base/rpc.ts'
 import { ProtocolError } from '../../proto/codecs.ts'
 import type { Hello } from '../../proto/generated/messages.ts'
@@ -39,4 +39,14 @@ export function callRoute<Request extends WithHello, Response extends Partial<Wi
     return codecs[1].encode({ ...response, hello: helloOf(self, hello.nodeId) })
   }
   return Object.assign(route, { checksHello: true as const })
+}
+
+/** Runs a call. Returns undefined if the peer fails, or its response cannot be decoded. */
+export async function unlessFailed<T>(call: () => Promise<T>): Promise<T | undefined> {
+  try {
+    return await call()
+  } catch (error) {
+    if (error instanceof RpcError || error instanceof ProtocolError) return undefined
+    throw error
+  }
 }

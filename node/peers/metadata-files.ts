@@ -9,14 +9,13 @@ import type { RepairPeers } from '../../kafka/metadata/quorum/repair/metadata-lo
 import {
   metadataFilesRequest,
   metadataFilesResponse,
-  ProtocolError,
   statusRequest,
   statusResponse,
 } from '../../proto/codecs.ts'
 import type { MetadataFilesRequest } from '../../proto/generated/messages.ts'
 import { CLUSTER_METADATA, CLUSTER_STATUS } from '../../proto/methods.ts'
 import { readAround } from '../../storage/log/files/unreadable.ts'
-import { type CallRoute, callRoute } from './call-route.ts'
+import { type CallRoute, callRoute, unlessFailed } from './call-route.ts'
 import { helloOf, type SelfIdentity } from './hello.ts'
 import type { Mesh } from './mesh.ts'
 
@@ -75,13 +74,7 @@ export class MetadataFiles implements RepairPeers {
 
   /** A link is only up after a handshake, which rejects nodes of another cluster. */
   async #ifReachable<T>(nodeId: number, call: () => Promise<T>): Promise<T | undefined> {
-    if (!this.#deps.mesh.peers.isUp(nodeId)) return undefined
-    try {
-      return await call()
-    } catch (error) {
-      if (error instanceof RpcError || error instanceof ProtocolError) return undefined
-      throw error
-    }
+    return this.#deps.mesh.peers.isUp(nodeId) ? unlessFailed(call) : undefined
   }
 
   async #download(nodeId: number): Promise<LogFiles | undefined> {

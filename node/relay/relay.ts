@@ -6,13 +6,14 @@
 
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
+import { unlessLate } from '../../base/clock.ts'
 import { RpcError, type RpcPeer } from '../../base/rpc.ts'
 import type { Subject } from '../../base/security/authorizer.ts'
 import type { KafkaServer } from '../../kafka/server/listener.ts'
-import { ProtocolError, relayRequest, relayResponse } from '../../proto/codecs.ts'
+import { relayRequest, relayResponse } from '../../proto/codecs.ts'
 import type { RelayRequest } from '../../proto/generated/messages.ts'
 import { CLUSTER_RELAY } from '../../proto/methods.ts'
-import { type CallRoute, callRoute } from '../peers/call-route.ts'
+import { type CallRoute, callRoute, unlessFailed } from '../peers/call-route.ts'
 import { helloOf, type SelfIdentity } from '../peers/hello.ts'
 import { exchange } from './exchange.ts'
 
@@ -57,11 +58,11 @@ export class Relay {
   }
 
   /** Returns undefined if the node does not respond in time, or its release lacks the service. */
-  async call({ nodeId, user, service, body, timeoutMs }: RelayCall): Promise<Buffer | undefined> {
-    const { self, peer } = this.#deps
-    try {
+  call({ nodeId, user, service, body, timeoutMs }: RelayCall): Promise<Buffer | undefined> {
+    const { self, peer, clock } = this.#deps
+    return unlessFailed(async () => {
       if (nodeId === self.nodeId)
-        return await this.#within(timeoutMs, this.#handle(service, user, body))
+        return unlessLate(clock, timeoutMs, this.#handle(service, user, body))
       const request = relayRequest.encode({
         hello: helloOf(self, nodeId),
         principal: user.principal,
@@ -71,21 +72,11 @@ export class Relay {
       })
       const response = await peer(nodeId).call(CLUSTER_RELAY, request, timeoutMs)
       return asBuffer(relayResponse.decode(response).body)
-    } catch (error) {
-      if (error instanceof RpcError || error instanceof ProtocolError) return undefined
-      throw error
-    }
+    })
   }
 
   async #answer({ principal, clientHost, service, body }: RelayRequest) {
     return { body: await this.#handle(service, { principal, host: clientHost }, asBuffer(body)) }
-  }
-
-  #within(timeoutMs: number, response: Promise<Buffer>): Promise<Buffer | undefined> {
-    return new Promise((resolve, reject) => {
-      const timer = this.#deps.clock.after(timeoutMs, () => resolve(undefined))
-      void response.then(resolve, reject).finally(() => timer.cancel())
-    })
   }
 
   #handle(name: string, user: Subject, body: Buffer): Promise<Buffer> {

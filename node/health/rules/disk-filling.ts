@@ -21,14 +21,14 @@ interface Growth {
   readonly remainingBytes: number
 }
 
-export function diskFilling(disk: DiskFacts): Guarded<Finding>[] | 'unknown' {
+export function diskFilling(disk: DiskFacts): Guarded<Finding>[] {
   const { node, directory, sizeBytes, usedBytes } = disk
   const freeBytes = sizeBytes - usedBytes.latest
   const share = freeBytes / sizeBytes
   const hasTrend = usedBytes.spanMs >= DISK_HISTORY_MIN_MS
   const growths = disk.topics.map(growthOf).filter(({ bytesPerMs }) => bytesPerMs > 0)
   const leftMs = hasTrend ? timeUntilFull(freeBytes, sustainedRate(usedBytes), growths) : undefined
-  if (leftMs === undefined && !(share < LOW_SHARE)) return hasTrend ? [] : 'unknown'
+  if (leftMs === undefined && !(share < LOW_SHARE)) return []
   const fastest = growths.sort((a, b) => b.bytesPerMs - a.bytesPerMs).slice(0, NAMED_TOPICS)
   const isCritical = share < CRITICAL_SHARE || (leftMs ?? HORIZON_MS) < HOUR_MS
   const left = leftMs === undefined ? undefined : durationText(leftMs)

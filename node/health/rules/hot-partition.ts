@@ -4,23 +4,22 @@ import { bytesText } from '../../../base/units.ts'
 import { ofKind } from '../findings/catalogue.ts'
 import type { Finding } from '../findings/finding.ts'
 import { describeTopic, detailsOf, type Guarded } from '../findings/visibility.ts'
-import type { Inflow } from '../samples/inflows.ts'
-import { HOT_MINUTES, isBusy } from '../samples/inflows.ts'
 import { MINUTE_MS } from '../samples/series.ts'
+import type { Inflow } from '../samples/traffic.ts'
+import { HOT_MINUTES, isBusy } from '../samples/traffic.ts'
 
 const HOT_FACTOR = 3
 
 const meanOf = (values: readonly number[]) =>
   values.reduce((sum, value) => sum + value, 0) / values.length
 
-/** Examines one topic. The result is unknown until the rates of all partitions are known. */
+/** Examines one topic, once the rates of all its partitions are known. */
 export function hotPartitions(
   inflows: readonly Inflow[],
   partitionCount: number,
-): Guarded<Finding>[] | 'unknown' {
+): Guarded<Finding>[] {
   const known = inflows.filter(({ rates }) => rates.length > 0)
-  if (partitionCount < 2) return []
-  if (known.length < partitionCount) return 'unknown'
+  if (partitionCount < 2 || known.length < partitionCount) return []
   // A partition with a new leader is assumed to have had its oldest known rate before.
   const totals = Array.from({ length: HOT_MINUTES }, (_, minute) =>
     known.reduce((sum, { rates }) => sum + (rates[minute] ?? rates.at(-1)!), 0),

@@ -3,11 +3,12 @@
 import { counted, durationText } from '../../../base/units.ts'
 import type { ConnectionUsage } from '../../../kafka/server/connection-limits.ts'
 import { type Kind, ofKind } from '../findings/catalogue.ts'
-import type { Finding } from '../findings/finding.ts'
+import type { Finding, Symptom } from '../findings/finding.ts'
 import { DESCRIBE_CLUSTER, describeTopic, type Guarded } from '../findings/visibility.ts'
 import { CRASHES_KEPT } from '../samples/crashes.ts'
-import { DEPARTURES_KEPT } from '../samples/isr-departures.ts'
+import { DEPARTURES_KEPT } from '../samples/metadata.ts'
 import { HOUR_MS, MINUTE_MS, type Series } from '../samples/series.ts'
+import { isFull, type Shortages } from '../samples/shortages.ts'
 import type { TrafficFacts } from '../samples/traffic.ts'
 import { QUIET_MS } from '../samples/traffic.ts'
 
@@ -158,5 +159,47 @@ export function* leaderWithoutClients(
       "Run `odradek cluster verify` on a client's machine. If it fails, run `odradek node " +
       `drain\` on node ${node}, and check its advertised.listeners and the firewall.`,
     details: [{ label: 'Topic', value: topic, needs: [describeTopic(topic)] }],
+  }
+}
+
+export function* descriptorSymptoms(
+  node: number,
+  { isOutOfFiles, hasRejectedClients }: Shortages,
+  topClient: () => string,
+): Generator<Symptom> {
+  if (!isOutOfFiles && !hasRejectedClients) return
+  yield {
+    kind: 'file-descriptors-exhausted',
+    resource: { node },
+    graceMs: 0,
+    explain: () => ({
+      evidence: isOutOfFiles
+        ? 'Opening a file failed with EMFILE; new connections and segments fail too.'
+        : 'New connections are rejected because clients hold all descriptors that the logs ' +
+          `do not need. The client with the most is ${topClient() || 'gone'}.`,
+      action: 'Close surplus client connections, or raise the open file limit (LimitNOFILE).',
+    }),
+  }
+}
+
+export function* diskSymptoms(shortages: Shortages, paths: readonly string[]): Generator<Symptom> {
+  const full = [...shortages.spaces].filter(([, space]) => isFull(space))
+  for (const [directory, { freeBytes, sizeBytes }] of full) {
+    yield diskFull(directory, `Only ${freeBytes} of ${sizeBytes} bytes are free.`)
+  }
+  if (full.length > 0 || !shortages.hasRejectedWrites) return
+  const evidence =
+    'Writes were rejected for lack of space, although the disk reports free space; check ' +
+    'quotas and inodes.'
+  yield diskFull(paths.join(','), evidence)
+}
+
+function diskFull(path: string, evidence: string): Symptom {
+  const action = 'Enlarge the disk, shorten retention or delete topics.'
+  return {
+    kind: 'disk-full',
+    resource: { path },
+    graceMs: 0,
+    explain: () => ({ evidence, action }),
   }
 }

@@ -7,7 +7,7 @@ import type { Guarded } from '../findings/visibility.ts'
 import { describeTopic } from '../findings/visibility.ts'
 import type { QueueFacts } from '../samples/queues.ts'
 import type { RecentCount } from '../samples/recent-counts.ts'
-import { ofReader, unreadRecordsDeleted } from './unread-records.ts'
+import { ofReader, unreadRecordsDeleted } from './groups.ts'
 
 export function* queueFindings(node: number, facts: QueueFacts): Generator<Guarded<Finding>> {
   for (const { group, topic } of facts.blocked) yield deadLettersBlocked(group, topic)

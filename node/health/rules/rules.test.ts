@@ -77,8 +77,7 @@ describe('node/health/rules', () => {
     const steady = (rate: number) => Array<number>(5).fill(rate)
     const examine = (...all: number[][]) => {
       const inflows = all.map((rates, partition) => ({ topic: 't', partition, leader: 1, rates }))
-      const found = hotPartitions(inflows, all.length)
-      return found === 'unknown' ? found : found.map(({ resource }) => resource)
+      return hotPartitions(inflows, all.length).map(({ resource }) => resource)
     }
 
     it('reports skew, also if another partition has a new leader', () => {
@@ -93,7 +92,7 @@ describe('node/health/rules', () => {
     })
 
     it('does not take an unknown rate for zero', () => {
-      assert.equal(examine(steady(400_000), []), 'unknown')
+      assert.deepEqual(examine(steady(400_000), []), [])
     })
   })
 
@@ -135,9 +134,7 @@ describe('node/health/rules', () => {
       }
       const disk = { node: 1, directory: '/data', sizeBytes: 100 * GB, usedBytes: sizeBytes }
       const found = diskFilling({ ...disk, topics: [topic] })
-      return found === 'unknown'
-        ? found
-        : found.map(({ details }) => details.map((one) => one.value))
+      return found.map(({ details }) => details.map((one) => one.value))
     }
     const growing = (minute: number) => 10 + minute
 
@@ -174,13 +171,12 @@ describe('node/health/rules', () => {
           usedBytes,
           topics: [],
         })
-        assert.ok(found !== 'unknown')
         assert.deepEqual([found[0]!.severity, ...found[0]!.conditions!], expected)
       }
     })
 
     it('needs history for a forecast, but not for a nearly full disk', () => {
-      assert.equal(examine(5, growing), 'unknown')
+      assert.deepEqual(examine(5, growing), [])
       assert.deepEqual(
         examine(0, () => 86),
         [['/data']],

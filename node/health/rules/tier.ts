@@ -2,6 +2,7 @@
 
 import type { Clock } from '../../../base/clock.ts'
 import { isObjectError } from '../../../base/object-store.ts'
+import { durationText } from '../../../base/units.ts'
 import { NO_STORE } from '../../../kafka/config/object-store.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import type { Damage } from '../../../storage/tier/scrubber.ts'
@@ -84,13 +85,7 @@ export class TierHealth {
     const seconds = this.diskSecondsLeft
     if (seconds === undefined) return 'The free disk space is not known.'
     if (seconds === Number.POSITIVE_INFINITY) return 'Nothing is being written to the disks.'
-    const [count, unit] =
-      seconds >= 172_800
-        ? [seconds / 86_400, 'days']
-        : seconds >= 7200
-          ? [seconds / 3600, 'hours']
-          : [seconds / 60, 'minutes']
-    return `At the current rate of writes, the disks last about ${Math.floor(count)} ${unit}.`
+    return `At the current rate of writes, the disks last about ${durationText(1000 * seconds)}.`
   }
 }
 

@@ -5,18 +5,18 @@
  */
 
 import type { Clock } from '../../../base/clock.ts'
+import { unlessLate } from '../../../base/clock.ts'
 import { RpcError, type RpcPeer } from '../../../base/rpc.ts'
 import type { MetadataImage } from '../../../kafka/metadata/image/image.ts'
-import { lagRequest, lagResponse, ProtocolError } from '../../../proto/codecs.ts'
+import { lagRequest, lagResponse } from '../../../proto/codecs.ts'
 import type {
   CommittedPosition,
   LagRequest,
   PartitionLag,
 } from '../../../proto/generated/messages.ts'
 import { CLUSTER_LAG } from '../../../proto/methods.ts'
-import { type CallRoute, callRoute } from '../../peers/call-route.ts'
+import { type CallRoute, callRoute, unlessFailed } from '../../peers/call-route.ts'
 import { helloOf, type SelfIdentity } from '../../peers/hello.ts'
-import { type LogEnds, NEWEST_EPOCH } from '../../replicas/log-ends.ts'
 import { type PartitionLags, UNKNOWN_LAG } from './partition-lags.ts'
 
 export type { CommittedPosition, PartitionLag } from '../../../proto/generated/messages.ts'
@@ -29,7 +29,6 @@ export interface ClusterLagsDeps {
   readonly self: SelfIdentity
   readonly clock: Clock
   readonly local: Pick<PartitionLags, 'measure' | 'measureWaiting'>
-  readonly logEnds: Pick<LogEnds, 'ask'>
   image(): MetadataImage
   peer(nodeId: number): RpcPeer
 }
@@ -72,26 +71,8 @@ export class ClusterLags {
     const { topics } = this.#deps.image()
     const lags = positions.map(() => UNKNOWN_LAG)
     const leaders = positions.map((one) => topics.get(one.topic)?.partitions[one.partition]?.leader)
-    await this.#fill(
-      positions,
-      lags,
-      (at) => leaders[at],
-      (id, some) => this.#ask(id, some, shareGroup),
-    )
+    await this.#fill(positions, lags, (at) => leaders[at], shareGroup)
     return lags
-  }
-
-  /** Returns the high watermark of each partition, or undefined if its leader does not respond. */
-  async highWatermarks(
-    partitions: readonly Omit<CommittedPosition, 'offset'>[],
-  ): Promise<(number | undefined)[]> {
-    const { topics } = this.#deps.image()
-    const positions = partitions.map(({ topic, partition }) => ({ topic, partition, offset: 0 }))
-    const lags = positions.map(() => UNKNOWN_LAG)
-    const leaders = positions.map((one) => topics.get(one.topic)?.partitions[one.partition]?.leader)
-    const ask = this.#askHighWatermarks.bind(this)
-    await this.#fill(positions, lags, (at) => leaders[at], ask)
-    return lags.map(({ isKnown, records }) => (isKnown ? records : undefined))
   }
 
   async #answer({ positions, shareGroup }: LagRequest) {
@@ -109,7 +90,7 @@ export class ClusterLags {
     positions: readonly CommittedPosition[],
     lags: PartitionLag[],
     nodeOf: (at: number) => number | undefined,
-    ask = this.#ask.bind(this),
+    shareGroup = '',
   ): Promise<void> {
     const requests: { nodeId: number; slots: number[] }[] = []
     const filling = new Map<number, number[]>()
@@ -127,23 +108,20 @@ export class ClusterLags {
     await Promise.all(
       requests.map(async ({ nodeId, slots }) => {
         const asked = slots.map((at) => positions[at]!)
-        const results = await this.#withTimeout(ask(nodeId, asked))
-        for (const [i, at] of slots.entries()) lags[at] = results[i] ?? UNKNOWN_LAG
+        const results = await unlessLate(
+          this.#deps.clock,
+          TIMEOUT_MS,
+          this.#ask(nodeId, asked, shareGroup),
+        )
+        for (const [i, at] of slots.entries()) lags[at] = results?.[i] ?? UNKNOWN_LAG
       }),
     )
-  }
-
-  #withTimeout(results: Promise<readonly PartitionLag[]>): Promise<readonly PartitionLag[]> {
-    return new Promise((resolve, reject) => {
-      const timer = this.#deps.clock.after(TIMEOUT_MS, () => resolve([]))
-      void results.then(resolve, reject).finally(() => timer.cancel())
-    })
   }
 
   async #ask(
     nodeId: number,
     positions: readonly CommittedPosition[],
-    shareGroup = '',
+    shareGroup: string,
   ): Promise<readonly PartitionLag[]> {
     const { self, local, peer } = this.#deps
     if (nodeId === self.nodeId) {
@@ -152,28 +130,8 @@ export class ClusterLags {
         : local.measureWaiting(positions, shareGroup)
     }
     const request = lagRequest.encode({ hello: helloOf(self, nodeId), positions, shareGroup })
-    try {
-      return lagResponse.decode(await peer(nodeId).call(CLUSTER_LAG, request, TIMEOUT_MS)).lags
-    } catch (error) {
-      if (!(error instanceof RpcError || error instanceof ProtocolError)) throw error
-      return []
-    }
-  }
-
-  async #askHighWatermarks(
-    nodeId: number,
-    positions: readonly CommittedPosition[],
-  ): Promise<readonly PartitionLag[]> {
-    const { logEnds, image } = this.#deps
-    const { topics } = image()
-    const questions = positions.map(({ topic, partition }) => {
-      return { topicId: topics.get(topic)?.id ?? '', partition, epoch: NEWEST_EPOCH }
-    })
-    const ends = (await logEnds.ask(nodeId, questions)) ?? []
-    return ends.map(({ state, highWatermark }, at) => {
-      if (state !== 'LEADING') return UNKNOWN_LAG
-      const records = Math.max(0, highWatermark - positions[at]!.offset)
-      return { ...UNKNOWN_LAG, isKnown: true, records }
-    })
+    const call = async () =>
+      lagResponse.decode(await peer(nodeId).call(CLUSTER_LAG, request, TIMEOUT_MS))
+    return (await unlessFailed(call))?.lags ?? []
   }
 }

@@ -4,12 +4,12 @@
  * nodes that did not respond in time are reported separately.
  */
 
-import { RpcError, type RpcPeer } from '../../../base/rpc.ts'
+import type { RpcPeer } from '../../../base/rpc.ts'
 import type { MetadataImage } from '../../../kafka/metadata/image/image.ts'
-import { ProtocolError, throughputRequest, throughputResponse } from '../../../proto/codecs.ts'
+import { throughputRequest, throughputResponse } from '../../../proto/codecs.ts'
 import type { ThroughputResponse } from '../../../proto/generated/messages.ts'
 import { CLUSTER_THROUGHPUT } from '../../../proto/methods.ts'
-import { type CallRoute, callRoute } from '../../peers/call-route.ts'
+import { type CallRoute, callRoute, unlessFailed } from '../../peers/call-route.ts'
 import { helloOf, type SelfIdentity } from '../../peers/hello.ts'
 import type { PartitionRate, Throughput, ThroughputMeter } from './throughput.ts'
 
@@ -109,16 +109,14 @@ export class ClusterThroughput {
     return { total, partitions, history, completeSeconds, unheard: unheard.sort((a, b) => a - b) }
   }
 
-  async #ask(nodeId: number): Promise<ThroughputResponse | undefined> {
+  #ask(nodeId: number): Promise<ThroughputResponse | undefined> {
     const { self, peer } = this.#deps
     const request = throughputRequest.encode({ hello: helloOf(self, nodeId) })
-    try {
-      const bytes = await peer(nodeId).call(CLUSTER_THROUGHPUT, request, RESPOND_WITHIN_MS)
-      return throughputResponse.decode(bytes)
-    } catch (error) {
-      if (error instanceof RpcError || error instanceof ProtocolError) return undefined
-      throw error
-    }
+    return unlessFailed(async () =>
+      throughputResponse.decode(
+        await peer(nodeId).call(CLUSTER_THROUGHPUT, request, RESPOND_WITHIN_MS),
+      ),
+    )
   }
 }
 

@@ -2,14 +2,15 @@
  * The lag of the groups that this node coordinates. Metric families cannot wait for other nodes, so
  * a scrape first awaits `refresh` and the families then read its results.
  */
+
 import type { Clock } from '../../../base/clock.ts'
+import { unlessLate } from '../../../base/clock.ts'
 import { groupBy } from '../../../base/group-by.ts'
 import { Slices } from '../../../base/slices.ts'
 import { VERIFY_PREFIX } from '../../../base/wire/topic-names.ts'
 import type { GroupSnapshot } from '../../../kafka/coordinator/group/group-reads.ts'
-import type { ShareGroups } from '../../../kafka/coordinator/group/share/share-groups.ts'
-import type { ClusterLags, PartitionLag } from './cluster-lags.ts'
-import type { GroupCensus } from './group-census.ts'
+import type { NodeView } from '../../node-view.ts'
+import type { PartitionLag } from './cluster-lags.ts'
 
 /** After this long, a scrape uses the previous results of the groups that are not measured yet. */
 const TIMEOUT_MS = 3000
@@ -60,14 +61,7 @@ export class TopicLag {
   }
 }
 
-interface MeasuredNode {
-  readonly census: GroupCensus
-  readonly lags: Pick<ClusterLags, 'measure'>
-  readonly groups: {
-    readonly share: Pick<ShareGroups, 'positions'>
-    groupSnapshot(groupId: string): GroupSnapshot | undefined
-  }
-}
+type MeasuredNode = Pick<NodeView, 'census' | 'lags' | 'groups'>
 
 export class GroupLags {
   readonly #node: MeasuredNode
@@ -89,11 +83,7 @@ export class GroupLags {
     this.#refreshing ??= this.#refresh().finally(() => {
       this.#refreshing = undefined
     })
-    const refreshing = this.#refreshing
-    return new Promise((resolve, reject) => {
-      const timer = this.#clock.after(TIMEOUT_MS, resolve)
-      void refreshing.then(resolve, reject).finally(() => timer.cancel())
-    })
+    return unlessLate(this.#clock, TIMEOUT_MS, this.#refreshing)
   }
 
   async #refresh(): Promise<void> {

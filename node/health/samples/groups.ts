@@ -362,10 +362,16 @@ export class GroupSamples {
         if (!history.baselines.has(key)) added.push({ topic, partition, key, history })
       }
     }
-    const ends = await this.#node.lags.highWatermarks(added)
+    // The measurement of an offset past the end reads nothing, and ends at the high watermark.
+    const past = added.map(({ topic, partition }) => ({
+      topic,
+      partition,
+      offset: Number.MAX_SAFE_INTEGER,
+    }))
+    const ends = await this.#node.lags.measure(past)
     for (const [at, { topic, partition, key, history }] of added.entries()) {
-      const offset = ends[at]
-      if (offset !== undefined) history.baselines.set(key, { topic, partition, offset })
+      const { isKnown, endOffset: offset } = ends[at]!
+      if (isKnown) history.baselines.set(key, { topic, partition, offset })
     }
   }
 

@@ -1,15 +1,17 @@
 /**
- * Counts the partitions of a metadata image by their state. The gauges and the rules all read this
- * one count, which is taken once for each image.
+ * Samples the partitions in the metadata. The gauges and the rules all read one count of their
+ * states, which is taken once for each image.
  */
 
 import { isUnderReplicated, replicationFactorOf } from '../../../base/wire/replication-factor.ts'
 import type { Settings } from '../../../kafka/config/settings.ts'
+import type { MetadataDelta } from '../../../kafka/metadata/image/apply.ts'
 import type { MetadataImage, PartitionImage } from '../../../kafka/metadata/image/image.ts'
-import { leaderOf } from '../../../kafka/metadata/image/image.ts'
+import { leaderOf, topicById } from '../../../kafka/metadata/image/image.ts'
 import { ClusterRules } from '../../../kafka/metadata/partitions/cluster-rules.ts'
 import { requiredIsr } from '../../../kafka/metadata/partitions/partition-change.ts'
 import type { NodeView } from '../../node-view.ts'
+import { MINUTE_MS } from './series.ts'
 
 export interface NodeCounts {
   replicas: number
@@ -99,4 +101,48 @@ export function isRunning(
   id: number,
 ): boolean {
   return id === settings.nodeId || member.mesh.peers.isUp(id)
+}
+
+const WINDOW_MS = 10 * MINUTE_MS
+export const DEPARTURES_KEPT = 4
+
+/** Remembers when each replica has left its ISR. */
+export class IsrDepartures {
+  /** The latest departures of each replica within one broker epoch. */
+  readonly #replicas = new Map<string, { readonly node: number; readonly timesMs: number[] }>()
+  #image: MetadataImage
+
+  constructor(image: MetadataImage) {
+    this.#image = image
+  }
+
+  apply(after: MetadataImage, { changedPartitions }: MetadataDelta, atMs: number): void {
+    const before = this.#image
+    this.#image = after
+    for (const [topicId, indexes] of changedPartitions) {
+      const [old, now] = [before, after].map((image) => topicById(image, topicId)?.partitions)
+      for (const index of indexes) {
+        const { isr = [], replicas = [] } = now?.[index] ?? {}
+        for (const node of old?.[index]?.isr ?? []) {
+          if (isr.includes(node) || !replicas.includes(node)) continue
+          const key = `${node} ${before.brokers.get(node)?.epoch} ${topicId} ${index}`
+          const timesMs = [...(this.#replicas.get(key)?.timesMs ?? []), atMs].slice(
+            -DEPARTURES_KEPT,
+          )
+          this.#replicas.set(key, { node, timesMs })
+        }
+      }
+    }
+  }
+
+  /** Returns the nodes with a replica whose remembered departures are all recent. */
+  frequent(atMs: number): number[] {
+    const nodes = new Set<number>()
+    for (const [key, { node, timesMs }] of this.#replicas) {
+      const { length } = timesMs.filter((ms) => atMs - ms < WINDOW_MS)
+      if (length === 0) this.#replicas.delete(key)
+      else if (length === DEPARTURES_KEPT) nodes.add(node)
+    }
+    return [...nodes]
+  }
 }

@@ -12,7 +12,7 @@ import { TRANSACTIONS_TOPIC } from '../../../kafka/coordinator/transaction/recor
 import type { TransactionCoordinator } from '../../../kafka/coordinator/transaction/transaction-coordinator.ts'
 import type { MetadataImage } from '../../../kafka/metadata/image/image.ts'
 import { willEnd } from '../../../libraries/client/admin/hanging.ts'
-import { ownersRequest, ownersResponse, ProtocolError } from '../../../proto/codecs.ts'
+import { ownersRequest, ownersResponse } from '../../../proto/codecs.ts'
 import type {
   OpenTransaction,
   OwnersRequest,
@@ -21,7 +21,7 @@ import type {
 import { CLUSTER_OWNERS } from '../../../proto/methods.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import { coordinatedTransactions } from '../../coordination/transaction-views.ts'
-import { type CallRoute, callRoute } from '../../peers/call-route.ts'
+import { type CallRoute, callRoute, unlessFailed } from '../../peers/call-route.ts'
 import { helloOf, type SelfIdentity } from '../../peers/hello.ts'
 import { STALL_MS } from './series.ts'
 
@@ -136,13 +136,9 @@ export class OpenTransactions {
     const { self, peer } = this.#deps
     if (nodeId === self.nodeId) return this.#search(transactions)
     const request = ownersRequest.encode({ hello: helloOf(self, nodeId), transactions })
-    try {
-      const response = await peer(nodeId).call(CLUSTER_OWNERS, request, RESPONSE_TIMEOUT_MS)
-      return ownersResponse.decode(response)
-    } catch (error) {
-      if (!(error instanceof RpcError || error instanceof ProtocolError)) throw error
-      return { owners: [], loadedPartitions: [] }
-    }
+    const call = async () =>
+      ownersResponse.decode(await peer(nodeId).call(CLUSTER_OWNERS, request, RESPONSE_TIMEOUT_MS))
+    return (await unlessFailed(call)) ?? { owners: [], loadedPartitions: [] }
   }
 
   #answer({ transactions }: OwnersRequest) {
