@@ -7,11 +7,15 @@ import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { UserError } from '../base/errors.ts'
 import type { RpcIdentity } from '../base/rpc.ts'
 
-/** Returns the earliest expiry of a certificate and of the CAs that it relies on at a time. */
-export type Expiry = (nowMs: number) => number
+export interface Expiring {
+  /** Returns the earliest expiry of the certificate and of the CAs that matter at this time. */
+  expiryAt(nowMs: number): number
+  /** Notes that a client depends on the CAs above this certificate, which then always matter. */
+  noteClient(certificate: X509Certificate): void
+}
 
 /** A node's TLS credentials, in PEM format. */
-export interface NodeCertificates {
+export interface NodeCertificates extends Expiring {
   /** The node's certificate, followed by any intermediate CA certificates. */
   readonly chain: string
   /** The unencrypted private key. */
@@ -20,7 +24,6 @@ export interface NodeCertificates {
   readonly authorities: string
   /** The identity in the node's certificate. */
   readonly identity: RpcIdentity
-  readonly expiryAt: Expiry
 }
 
 export interface CertificateTexts {
@@ -32,12 +35,11 @@ export interface CertificateTexts {
 }
 
 /** The certificate that a listener presents to clients. */
-export interface ServerCertificate {
+export interface ServerCertificate extends Expiring {
   /** The certificate followed by any intermediate CA certificates, in PEM format. */
   readonly chain: string
   /** The unencrypted private key, in PEM format. */
   readonly key: string
-  readonly expiryAt: Expiry
 }
 
 const EXAMPLE = 'generate certificates with `odradek certs node`'
@@ -68,14 +70,14 @@ export function readCertificates(
         'use the certificate that was issued for this node',
     )
   }
-  const expiryAt = earliestExpiry(certificates, trusted, nowMs)
+  const expiry = expiryOf(certificates, trusted, nowMs)
   if (!isSigned(certificates, trusted)) {
     throw new UserError(
       'the certificate of this node is not signed by a CA in ssl.truststore, so no other node ' +
         `would trust it: give all nodes the ca.pem that signed their certificates, or ${EXAMPLE}`,
     )
   }
-  return { chain, key: pemOf(key), authorities, identity, expiryAt }
+  return { chain, key: pemOf(key), authorities, identity, ...expiry }
 }
 
 /** Like `readCertificates`, but without the identity and CA checks. Throws `UserError`. */
@@ -87,20 +89,19 @@ export function readServerCertificate(
   const certificates = certificatesIn(chain, 'the certificate of this node')
   const trusted = authorities === undefined ? [] : certificatesIn(authorities, 'the CA certificate')
   const key = keyOf(certificates[0]!, texts)
-  return { chain, key: pemOf(key), expiryAt: earliestExpiry(certificates, trusted, nowMs) }
+  return { chain, key: pemOf(key), ...expiryOf(certificates, trusted, nowMs) }
 }
 
 /**
- * Returns when the first certificate expires that connections depend on: this node's own, a CA
- * above it, or a trusted CA that may have signed for peers. A CA that was renewed under the same
- * name counts with its latest expiry. An expired CA is ignored unless it is above this node's
- * certificate.
+ * Finds the certificates that connections depend on: this node's own, the CAs above it, and the
+ * trusted CAs that may have signed for others. A CA that was renewed under the same name counts
+ * with its latest expiry. An expired CA is ignored unless it is above this node or a client.
  */
-function earliestExpiry(
+function expiryOf(
   chain: readonly X509Certificate[],
   trusted: readonly X509Certificate[],
   loadedMs: number,
-): Expiry {
+): Expiring {
   const all = [...chain.slice(1), ...trusted]
   const latest = new Map<string, number>()
   for (const { subject, validTo } of all) {
@@ -115,9 +116,16 @@ function earliestExpiry(
     for (const { issuer } of candidates) issuers.add(issuer)
   }
   const ownEndMs = endOf(chain[0]!, loadedMs)
-  return (nowMs) => {
-    const ends = [...latest].filter(([name, endMs]) => issuers.has(name) || endMs > nowMs)
-    return Math.min(ownEndMs, ...ends.map(([, endMs]) => endMs))
+  return {
+    expiryAt(nowMs) {
+      const ends = [...latest].filter(([name, endMs]) => issuers.has(name) || endMs > nowMs)
+      return Math.min(ownEndMs, ...ends.map(([, endMs]) => endMs))
+    },
+    noteClient(certificate) {
+      for (let one: X509Certificate | undefined = certificate; one; one = one.issuerCertificate) {
+        if (latest.has(one.issuer)) issuers.add(one.issuer)
+      }
+    },
   }
 }
 

@@ -1,6 +1,6 @@
 /** TLS for client connections. A renewed certificate applies to new connections. */
 
-import { constants } from 'node:crypto'
+import { constants, type X509Certificate } from 'node:crypto'
 import net from 'node:net'
 import tls from 'node:tls'
 import { hostPort } from '../address.ts'
@@ -25,8 +25,8 @@ export interface TlsOptions {
   readonly newest: 'TLSv1.2' | 'TLSv1.3'
   /** The limit on concurrent handshakes. Defaults to `HANDSHAKES_MAX`. */
   readonly handshakesMax?: number
-  /** Called when a handshake fails or a client is rejected. */
-  onRefused(remote: string, reason: string): void
+  /** Called when a handshake fails or a client is rejected, with its chain if that has expired. */
+  onRefused(remote: string, reason: string, expired?: X509Certificate): void
 }
 
 /** The first OpenSSL version with hybrid post-quantum key exchange. */
@@ -124,9 +124,12 @@ export class TlsListeners {
       const pending = pendings.get(key)
       if (pending === undefined || pending.socket.destroyed) return void socket.destroy()
       settle(key, pending)
+      // Only the first call returns the issuers too.
+      const peer = socket.getPeerX509Certificate()
       const reason = asks === 'none' ? undefined : rejectionReason(socket, asks)
       if (reason === undefined) return accept(socket)
-      this.#options.onRefused(pending.remote, reason)
+      const isExpired = String(socket.authorizationError) === 'CERT_HAS_EXPIRED'
+      this.#options.onRefused(pending.remote, reason, isExpired ? peer : undefined)
       socket.destroy()
     })
     secure.on('tlsClientError', (error, socket) => {

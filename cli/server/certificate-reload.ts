@@ -5,11 +5,9 @@
 
 import { messageOf, UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
-import type { ServerCertificate } from '../../proto/certificates.ts'
+import type { Expiring } from '../../proto/certificates.ts'
 
-export type Expiring = Pick<ServerCertificate, 'expiryAt'>
-
-export interface CertificateReloaderDeps<T extends Expiring> {
+export interface CertificateReloaderDeps<T extends Pick<Expiring, 'expiryAt'>> {
   readonly logger: Logger
   /** Reads a file. */
   read(path: string): Buffer
@@ -24,7 +22,7 @@ const POLL_MS = 10_000
 const DAY_MS = 86_400_000
 const EXPIRY_WARNING_DAYS = 30
 
-export class CertificateReloader<T extends Expiring> {
+export class CertificateReloader<T extends Pick<Expiring, 'expiryAt'>> {
   readonly #deps: CertificateReloaderDeps<T>
   /** The file contents as of the last load. An empty map forces a reload. */
   #files = new Map<string, Buffer>()

@@ -23,7 +23,7 @@ import type { Settings } from '../../kafka/config/settings.ts'
 import { frame } from '../../kafka/server/testing/fixture.ts'
 import { Node } from '../../node/node.ts'
 import { accessOf } from '../client/client-properties.ts'
-import { transportsOf } from './transports.ts'
+import { type Transports, transportsOf } from './transports.ts'
 
 const CLUSTER_ID = 'Zm9vYmFyYmF6cXV4cXV1eA'
 const HOST = '127.0.0.1'
@@ -57,6 +57,7 @@ describe('cli/server/transports', () => {
   const nodeCa = authorityOf('nodes', root)
   const sockets: net.Socket[] = []
   let folder: string
+  let transports: Transports
   let node: Node | undefined
 
   beforeEach(() => {
@@ -91,7 +92,8 @@ describe('cli/server/transports', () => {
   /** Returns the port of each client listener. */
   async function start(settings: Settings): Promise<number[]> {
     const logger = new SimLogger()
-    const { rpc, network } = transportsOf(settings, logger)
+    transports = transportsOf(settings, logger)
+    const { rpc, network } = transports
     const world = realWorld({ logger, metrics: UNSCRAPED, rpc, network: network! })
     node = await Node.start(world, settings, (error) => assert.ifError(error))
     return node.endpoints.map(({ port }) => port)
@@ -217,6 +219,37 @@ org.apache.kafka.common.security.plain.PlainLoginModule required user_app='secre
       assert.equal(await authenticate(port!, '\0app\0secret', other), 'closed')
     }
   })
+
+  for (const depth of [0, 1]) {
+    it(`reports an expired CA only once a client depends on it, ${depth} CAs below`, async () => {
+      const expiredOf = (name: string): Issuer => {
+        const nowMs = realClock.nowMs() - 100 * 86_400_000
+        return { name, ...makeAuthority({ ...common(name), nowMs }) }
+      }
+      const [used, unused] = [expiredOf('used'), expiredOf('unused')]
+      const trusted = write('trusted.pem', used.certificate + unused.certificate + root.certificate)
+      const [port] = await startWith(
+        'SSL',
+        `ssl.client.auth=required\nlistener.name.clients.ssl.truststore.location=${trusted}`,
+      )
+      const isExpiredAfter = async (own: tls.ConnectionOptions) => {
+        const socket = track(
+          tls.connect({ host: HOST, port: port!, ca: publicCa.certificate, ...own }),
+        )
+        await new Promise((resolve) => socket.resume().on('close', resolve))
+        return transports.certificateEndsMs()! < realClock.nowMs()
+      }
+      const names = { hosts: [], addresses: [], uris: [] }
+      const old = makeCertificate({ ...common('old'), nowMs: 1_600_000_000_000, names }, root)
+      assert.equal(await isExpiredAfter({ cert: old.certificate, key: old.key }), false)
+      const issuer = depth === 0 ? used : authorityOf('team', used)
+      const { cert, key } = issue(issuer)
+      assert.equal(
+        await isExpiredAfter({ cert: cert + issuer.certificate.repeat(depth), key }),
+        true,
+      )
+    })
+  }
 
   it('reads a key and a certificate that are continued over several lines', async () => {
     const { cert, key } = issue(publicCa)

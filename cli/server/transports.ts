@@ -14,10 +14,9 @@ import {
   nodeCertificates,
   type SslDeps,
 } from '../../node/peers/ssl.ts'
-import type { NodeCertificates } from '../../proto/certificates.ts'
+import type { Expiring, NodeCertificates } from '../../proto/certificates.ts'
 import type { TlsVersions } from '../../proto/link-certificates.ts'
 import { GrpcRpc } from '../../proto/rpc.ts'
-import type { Expiring } from './certificate-reload.ts'
 import { CertificateReloader } from './certificate-reload.ts'
 
 export interface Transports {
@@ -51,7 +50,7 @@ export function transportsOf(settings: Settings, logger: Logger): Transports {
     listener: string,
     load: (deps: SslDeps) => T,
     use: (renewed: T) => void,
-  ): T => {
+  ): CertificateReloader<T> => {
     const reloader = new CertificateReloader<T>({
       logger: logger.child({ listener }),
       read: (path) => readFileSync(path),
@@ -60,7 +59,7 @@ export function transportsOf(settings: Settings, logger: Logger): Transports {
       use,
     })
     reloaders.push(reloader)
-    return reloader.current
+    return reloader
   }
   const tlsFailures = { count: 0, remote: '', reason: '' }
   const tls = new Map<string, TlsListeners>()
@@ -85,7 +84,7 @@ export function transportsOf(settings: Settings, logger: Logger): Transports {
           controller,
           (deps) => nodeCertificates(deps)!,
           (renewed) => rpc.renew(renewed),
-        )
+        ).current
   const takesPlain = settings.boolean('ssl.links.optional')
   const rpc = new GrpcRpc({
     clock: realClock,
@@ -161,15 +160,16 @@ function versionsOf(settings: Settings): TlsVersions {
 }
 
 function listenersWith(
-  certificate: ClientCertificates,
+  certificates: { readonly current: ClientCertificates },
   settings: Settings,
   logger: Logger,
   failures?: TlsFailures,
 ): TlsListeners {
   return new TlsListeners({
-    certificate,
+    certificate: certificates.current,
     ...versionsOf(settings),
-    onRefused: (remote, reason) => {
+    onRefused: (remote, reason, expired) => {
+      if (expired !== undefined) certificates.current.noteClient(expired)
       if (failures !== undefined) {
         // The address is unknown if the client has already disconnected.
         if (++failures.count === 1 || remote !== 'unknown')

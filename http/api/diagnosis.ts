@@ -114,6 +114,7 @@ export const LagTrend = named('LagTrend', {
     'stopped',
   ]),
   samples: list(object({ atMs: int(), lag: nullable(int64()) }), 'The oldest sample comes first.'),
+  droppedTopics: optional(list(text(), 'Left out, because no member subscribes to them.')),
   producedPerSecond: nullable(real()),
   consumedPerSecond: nullable(real()),
   catchUpSeconds: nullable(real(), 'Null unless the lag is shrinking.'),

@@ -32,7 +32,7 @@ import {
   shareStateWritesFailing,
 } from './rules/node-state.ts'
 import { queueFindings } from './rules/queues.ts'
-import { rejectedRequests, unmatchableRejection } from './rules/rejected-requests.ts'
+import { rejectedRequests, unmatchableRejections } from './rules/rejected-requests.ts'
 import { loadCrashes } from './samples/crashes.ts'
 import { DiskSamples } from './samples/disks.ts'
 import { GroupSamples } from './samples/groups.ts'
@@ -173,13 +173,14 @@ export class Sampler {
 
   #expectRejections(list: string): void {
     this.#node.server.probe.rejections.expect(list)
-    const problem = list === this.#expected ? undefined : unmatchableRejection(list)
+    for (const entry of list === this.#expected ? [] : unmatchableRejections(list)) {
+      this.#world.logger.warn('An entry of expected.rejections can match nothing', {
+        event: 'config.rejection_unmatchable',
+        entry,
+        remedy: 'write CLIENT:CAUSE or CLIENT:CAUSE:TOPIC, as the finding shows it',
+      })
+    }
     this.#expected = list
-    if (problem === undefined) return
-    this.#world.logger.warn('An entry of expected.rejections has no effect', {
-      event: 'config.rejection_unmatchable',
-      problem,
-    })
   }
 
   *#localFindings(atMs: number): Generator<Guarded<Finding>> {

@@ -46,7 +46,8 @@ export const TIER_FAMILIES: readonly Family[] = [
   single(
     'odradek_store_outage_disk_seconds',
     'gauge',
-    'While the object store is failing: how long the disks last at the current write rate.', // A node that has tiered topics but no store in its settings fills its disks too.
+    'While the object store is failing: how long the disks last at the current write rate.',
+    // A node that has tiered topics but no store in its settings fills its disks too.
     ({ node }) => node.health.tier.diskSecondsLeft,
   ),
   single(

@@ -141,6 +141,10 @@ function Blocked({ partitions }: { partitions: readonly GroupPartition[] }) {
 const whyNoPartitions = ({ areOffsetsUnknown }: GroupDetail): string =>
   areOffsetsUnknown ? 'The offsets cannot be read' : 'This group has no assignments or offsets'
 
+/** The lag includes such a topic until its offsets are deleted. */
+const droppedNote = ({ droppedTopics = [] }: LagTrend): string | false =>
+  droppedTopics.length > 0 && `Without ${droppedTopics.join(', ')}, which it no longer reads`
+
 function trendNote({ verdict, catchUpSeconds }: LagTrend, group: GroupDetail): string | undefined {
   if (group.areOffsetsUnknown) return 'The offsets cannot be read'
   if (group.partitions.every((one) => one.committedOffset === null)) return 'No committed offsets'
@@ -168,7 +172,11 @@ function Totals(props: { group: GroupDetail; trend: LagTrend | undefined; isBloc
       <Stat label="Behind by" note="Oldest unread record">
         {lagTime(group.lagSeconds)}
       </Stat>
-      <Stat label="Trend" tone={tone} note={trend && trendNote(trend, group)}>
+      <Stat
+        label="Trend"
+        tone={tone}
+        note={trend && (droppedNote(trend) || trendNote(trend, group))}
+      >
         {verdict}
       </Stat>
       <Stat label="Consumed" note={produced}>
@@ -193,7 +201,10 @@ function LagChart({ trend, isPartial }: { trend: Resource<LagTrend>; isPartial: 
   if (samples.length < 2) return null
   const values = samples.map(({ lag }) => (lag === null ? null : Number(lag)))
   return (
-    <Card title="Lag over time" aside={isPartial && 'Only partitions with a committed offset'}>
+    <Card
+      title="Lag over time"
+      aside={isPartial ? 'Only partitions with a committed offset' : droppedNote(trend.data!)}
+    >
       <Chart
         label="Lag over time"
         timesMs={samples.map(({ atMs }) => atMs)}

@@ -46,7 +46,7 @@ export function unreadRecordsDeleted(deletion: Deletion): Guarded<Finding> {
 
 const CHECK_CONSUMER = 'Check the log of the consumer, which may fail or hang.'
 
-/** Only the wait decides whether a group is reported. Its members and commits select the finding. */
+/** Only the wait decides whether a group is reported. Members and commits select the finding. */
 function* lateConsumers(facts: ReaderFacts): Generator<Guarded<Finding>> {
   const { partitions, limitMs } = facts
   const blocked = partitions.find(({ lag, blockedMs }) => lag === 0 && blockedMs >= limitMs)

@@ -5,7 +5,7 @@ import { simNodeSettings } from '../../../kafka/config/testing/node-settings.ts'
 import { Rejections } from '../../../kafka/server/rejections.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
 import { Node } from '../../node.ts'
-import { rejectedRequests, unmatchableRejection } from './rejected-requests.ts'
+import { rejectedRequests, unmatchableRejections } from './rejected-requests.ts'
 
 describe('node/health/rules/rejected-requests', () => {
   it('warns of every rejection in a response, and of a topic that stays missing', async () => {
@@ -75,15 +75,18 @@ describe('node/health/rules/rejected-requests', () => {
     for (const [at, { action }] of all.entries()) {
       const entry = /add (.+) to the/.exec(action)![1]!
       assert.deepEqual(findings(`a:b, ${entry}`), all.toSpliced(at, 1))
-      assert.equal(
-        unmatchableRejection(`${entry}, ::1:max.connections,${entry}:orders,`),
-        undefined,
+      assert.deepEqual(
+        unmatchableRejections(`${entry}, ::1:max.connections,a:MISSING_TOPIC:b,`),
+        [],
       )
     }
   })
 
   it('warns of a declaration that can match nothing', () => {
-    for (const entry of [
+    const mistakes = [
+      'a=producer_byte_rate',
+      'ui:NONE',
+      'ui:GROUP_AUTHORIZATION_FAILED:my-group',
       'ui',
       'ui:topic_authorization_failed',
       'ui:TOPIC_AUTHORISATION_FAILED',
@@ -96,9 +99,8 @@ describe('node/health/rules/rejected-requests', () => {
       'ui:MISSING_TOPIC;job:MISSING_TOPIC',
       'ui:MISSING_TOPIC job:MISSING_TOPIC',
       '[ui:MISSING_TOPIC]',
-    ]) {
-      assert.ok(unmatchableRejection(`job:producer_byte_rate,${entry}`)?.startsWith(entry), entry)
-    }
-    assert.equal(unmatchableRejection(''), undefined)
+    ]
+    assert.deepEqual(unmatchableRejections(`job:producer_byte_rate,${mistakes}`), mistakes)
+    assert.deepEqual(unmatchableRejections(''), [])
   })
 })

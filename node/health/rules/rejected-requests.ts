@@ -98,20 +98,23 @@ const OTHER_CAUSES = [
   'ssl.principal.mapping.rules',
 ]
 
-/** Explains the first entry of `expected.rejections` that can match no rejection. */
-export function unmatchableRejection(list: string): string | undefined {
+/** These rejections never name a topic. */
+const WITHOUT_TOPIC = /^[a-z]|GROUP|CLUSTER|TRANSACTIONAL_ID|SASL|MEMBER|INSTANCE_ID/
+
+/** Returns the entries of `expected.rejections` that can match no rejection. */
+export function unmatchableRejections(list: string): string[] {
   // The name of a certificate's user contains commas, as in CN=backfill,O=shop.
-  const entries = list.split(/(?<!=[^:]*),/).map((entry) => entry.trim())
-  const wrong = entries.find((entry) => {
+  const entries = list.split(/(?<!=[^:]*),|,(?![^,:]*=)/).map((entry) => entry.trim())
+  return entries.filter((entry) => {
     const parts = entry.split(':')
-    const at = parts.findIndex((part) => Object.hasOwn(codes, part) || OTHER_CAUSES.includes(part))
-    const hasTopic = at < parts.length - 1
-    if (at < 1 || /^(User:|["'[])|[*\s]$|:\w+[;\s]/.test(parts.slice(0, at).join(':')))
-      return entry !== ''
-    return hasTopic && topicNameFault(parts.slice(at + 1).join(':')) !== undefined
+    const at = parts.findIndex(
+      (part) => part !== 'NONE' && (Object.hasOwn(codes, part) || OTHER_CAUSES.includes(part)),
+    )
+    const client = parts.slice(0, at).join(':')
+    if (at < 1 || /^(User:|["'[])|[*\s]$|:\w+[;\s]/.test(client)) return entry !== ''
+    if (at === parts.length - 1) return false
+    return (
+      WITHOUT_TOPIC.test(parts[at]!) || topicNameFault(parts.slice(at + 1).join(':')) !== undefined
+    )
   })
-  return (
-    wrong &&
-    `${wrong} matches nothing; write CLIENT:CAUSE or CLIENT:CAUSE:TOPIC as the finding shows it`
-  )
 }

@@ -453,7 +453,7 @@ export class GroupSamples {
     const history = this.#histories.get(group)
     if (history === undefined) return NO_TREND
     const isRead = (topic: string) => isVisible(topic) && !history.droppedTopics.has(topic)
-    return lagTrendOf({
+    const trend = lagTrendOf({
       topics: [...history.topics].filter(([topic]) => isRead(topic)).map(([, one]) => one),
       hasMembers: history.hasMembers,
       isStuck: history.findings.some(
@@ -461,6 +461,7 @@ export class GroupSamples {
       ),
       wallOffsetMs: this.#clock.nowMs() - this.#clock.monotonicMs(),
     })
+    return { ...trend, droppedTopics: [...history.droppedTopics].filter(isVisible) }
   }
 
   /** KafkaJS rejoins its group whenever a partition moves, as many do in a rolling restart. */

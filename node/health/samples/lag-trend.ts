@@ -11,6 +11,7 @@ export interface LagTrend {
     | 'stuck'
     | 'stopped'
   readonly samples: readonly { readonly atMs: number; readonly lag: string | null }[]
+  readonly droppedTopics?: readonly string[]
   readonly producedPerSecond: number | null
   readonly consumedPerSecond: number | null
   readonly catchUpSeconds: number | null
