@@ -203,7 +203,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: 'The coordinator of {{ $labels.resource }} on {{ $labels.instance }} is not loaded.'
+          summary: 'The coordinator of {{ $labels.resource }} on {{ $labels.instance }} is not available.'
           description: 'Its groups cannot join or commit offsets, or its transactions cannot begin or end.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#coordinatorunavailable'
       - alert: CorruptRecords

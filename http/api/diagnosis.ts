@@ -42,7 +42,7 @@ export const Finding = named('Finding', {
         'stale one, and the cause of rejected requests.',
     ),
   ),
-  topics: optional(list(text(), 'For offline partitions: up to ten of their topics.')),
+  topics: optional(list(text(), 'For offline partitions: their topics.')),
   risk: optional(oneOf(['records', 'availability'], 'What too few replicas put at risk.')),
   evidence: text('What was observed.'),
   action: text('What to do about it.'),

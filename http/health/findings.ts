@@ -7,10 +7,10 @@ import { detailsOf, visible } from '../../node/health/findings/visibility.ts'
 import { availabilityFindings } from '../../node/health/rules/availability.ts'
 import { groupedByCause } from '../../node/health/rules/causes.ts'
 import { DISK_HISTORY_MIN_MS } from '../../node/health/rules/disk-filling.ts'
-import type { Sampler } from '../../node/health/sampler.ts'
 import { isRunning } from '../../node/health/samples/metadata.ts'
 import { MINUTE_MS } from '../../node/health/samples/series.ts'
 import { HOT_MINUTES } from '../../node/health/samples/traffic.ts'
+import type { TrendMonitor } from '../../node/health/trend-monitor.ts'
 import type { Judged } from '../../node/health/verdict.ts'
 import { NO_CONTROLLER, verdictOf } from '../../node/health/verdict.ts'
 import type { Finding, Findings } from '../api/diagnosis.ts'
@@ -50,23 +50,23 @@ interface NodeReport {
 
 export class ClusterFindings {
   readonly reportQuery: NodeQuery<Filter, NodeReport>
-  readonly #sampler: Sampler
+  readonly #trends: TrendMonitor
   readonly #keys: FrequentKeys
 
-  constructor(sampler: Sampler, keys: FrequentKeys) {
-    this.#sampler = sampler
+  constructor(trends: TrendMonitor, keys: FrequentKeys) {
+    this.#trends = trends
     this.#keys = keys
     this.reportQuery = {
       name: 'diagnosis-report',
       answer(filter, node, permissions) {
-        const all = [...node.health.findings(), ...sampler.findings()]
+        const all = [...node.health.findings(), ...trends.findings()]
         const others = all.filter(({ kind }) => kind !== STALL_KIND)
         return {
           ...limited(visible<Finding>(others, permissions), filter),
           judged: permissions.allows('describe', 'cluster') ? sortsOf(all) : [],
           stalls: stallsOf(all, node, permissions),
           busyTopics: [],
-          historyMs: sampler.historyMs,
+          historyMs: trends.historyMs,
         }
       },
     }
@@ -93,7 +93,7 @@ export class ClusterFindings {
       this.#withKeys(withoutRepeatedLinks(reports.flatMap((report) => report.findings)), context),
       stalls.length === 0 ? undefined : listTransactions({ limit: 10_000 }, context),
     ])
-    const availability = this.#sampler.availability(unreachableNodes)
+    const availability = this.#trends.availability(unreachableNodes)
     const shown = [
       ...availabilityFindings(availability, (topic) =>
         permissions.allows('describe', 'topic', topic),

@@ -4,8 +4,8 @@ import { partitionOf } from '../../base/wire/coordinator-partition.ts'
 import { GROUP_ID_NOT_FOUND } from '../../base/wire/errors.ts'
 import type { World } from '../../base/world.ts'
 import { HANGING_TRANSACTION } from '../../node/health/findings/catalogue.ts'
-import { HEALTH_KINDS, Sampler } from '../../node/health/sampler.ts'
 import { NO_TREND } from '../../node/health/samples/lag-trend.ts'
+import { HEALTH_KINDS, TrendMonitor } from '../../node/health/trend-monitor.ts'
 import type { Node } from '../../node/node.ts'
 import type { Finding, LagTrend } from '../api/diagnosis.ts'
 import { GROUP_DETAIL } from '../cluster/group-queries.ts'
@@ -25,16 +25,16 @@ export interface Diagnosis {
 }
 
 export function startDiagnosis(node: Node, world: World, reader: RecordReader): Diagnosis {
-  const sampler = new Sampler(node, world)
-  node.health.sampler = sampler
-  const findings = new ClusterFindings(sampler, new FrequentKeys(reader))
-  const events = timelineQuery(sampler.events)
+  const trends = new TrendMonitor(node, world)
+  node.health.trends = trends
+  const findings = new ClusterFindings(trends, new FrequentKeys(reader))
+  const events = timelineQuery(trends.events)
   const trend: NodeQuery<{ readonly group: string }, LagTrend> = {
     name: 'lag-trend',
     async answer({ group }, node, permissions, cluster) {
       if (!permissions.allows('describe', 'group', group)) return NO_TREND
       const isVisible = (topic: string) => permissions.allows('describe', 'topic', topic)
-      const found = sampler.groups.trend(group, isVisible)
+      const found = trends.groups.trend(group, isVisible)
       if (!['caught-up', 'catching-up', 'steady'].includes(found.verdict)) return found
       // The samples cover only committed offsets, which cannot show that all is well.
       const now = await GROUP_DETAIL.answer({ group }, node, permissions, cluster)
@@ -62,7 +62,7 @@ export function startDiagnosis(node: Node, world: World, reader: RecordReader): 
         return found
       },
     },
-    close: () => sampler.close(),
+    close: () => trends.close(),
   }
 }
 

@@ -1,7 +1,7 @@
 /**
  * The health of this node. Once per second and for each report, the monitor takes the samples of
  * the present state and applies their rules. It only reads state, so it adds nothing to the path of
- * a record. The sampler adds the findings that need a history.
+ * a record. The trend monitor adds the findings that need a history.
  */
 
 import type { Clock } from '../../base/clock.ts'
@@ -34,12 +34,12 @@ import { placementWarnings } from './rules/placement.ts'
 import { missingCoordinators, replicaSymptoms, stuckOffsetSymptom } from './rules/replicas.ts'
 import { reportedDemotions, slowNodeSymptoms } from './rules/slow-nodes.ts'
 import { TierHealth } from './rules/tier.ts'
-import type { Sampler } from './sampler.ts'
 import { LostRecords } from './samples/lost-records.ts'
 import { partitionCountsOf } from './samples/metadata.ts'
 import { OpenTransactions } from './samples/open-transactions.ts'
-import { PlacementReview } from './samples/placement.ts'
+import { PlacementReview, reviewerOf } from './samples/placement.ts'
 import { Shortages } from './samples/shortages.ts'
+import type { TrendMonitor } from './trend-monitor.ts'
 import { isClusterWarning } from './verdict.ts'
 
 /** A larger cluster is scanned less often than once per second. A report always scans. */
@@ -66,7 +66,7 @@ export class HealthMonitor {
   /** The space of the log directories and of the metadata directory, where it is known. */
   readonly spaces: ReadonlyMap<string, DiskSpace>
   /** Set while the node serves the HTTP API's queries. */
-  sampler: Sampler | undefined
+  trends: TrendMonitor | undefined
   readonly #deps: HealthMonitorDeps
   readonly #directories: readonly string[]
   readonly #symptoms = new Symptoms()
@@ -133,15 +133,14 @@ export class HealthMonitor {
     return [...findings, ...this.#warnings()]
   }
 
-  /** The findings about the cluster that are not in `report`, including those of the sampler. */
+  /** The findings about the cluster that are not in `report`, including those of the trends. */
   warnings(): Guarded<Finding>[] {
-    const sampled = (this.sampler?.findings() ?? []).filter(isClusterWarning)
+    const sampled = (this.trends?.findings() ?? []).filter(isClusterWarning)
     // Commands print no titles, which are what names the node.
     const titled = sampled.map((one) => ({ ...one, evidence: `${one.title}. ${one.evidence}` }))
     return [...this.#warnings(), ...titled]
   }
 
-  /** Only the active controller reports the warnings about placement. */
   #warnings(): Guarded<Finding>[] {
     const { settings, mirror } = this.#deps
     const placement = this.#review()
@@ -157,8 +156,9 @@ export class HealthMonitor {
     const { image, leaderId, voters } = member.quorum
     const internalReplicas = (topic: string) => internalReplicasOf(settings, topic)
     const context = { image, settings: member.settings(), internalReplicas }
-    this.#placement.sample(context, leaderId === settings.nodeId)
-    if (leaderId !== settings.nodeId) return undefined
+    const isReviewer = reviewerOf(context, leaderId) === settings.nodeId
+    this.#placement.sample(context, isReviewer)
+    if (!isReviewer) return undefined
     const { fragile } = partitionCountsOf(image, settings)
     return {
       context,

@@ -10,6 +10,16 @@ describe('node/health/verdict', () => {
     }
   })
 
+  it('lets no warning outrank a critical finding', () => {
+    const all = (Object.keys(CATALOGUE) as Kind[]).map(ofKind)
+    const warnings = all.filter(
+      (one) => one.severity !== 'critical' && verdictOf([one]).status !== 'degraded',
+    )
+    for (const finding of all.filter(({ severity }) => severity === 'critical')) {
+      assert.deepEqual(verdictOf([...warnings, finding]), verdictOf([finding]), finding.kind)
+    }
+  })
+
   it('ignores applications, notes and findings that have ended', () => {
     const ended = { kind: 'disk-filling', severity: 'info' } as const
     const findings = [ofKind('stuck-consumer'), ofKind('uneven-placement'), ended]

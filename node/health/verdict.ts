@@ -47,13 +47,21 @@ const OF_APPLICATIONS: readonly string[] = [
 export const isClusterWarning = ({ kind, severity }: Judged): boolean =>
   severity !== 'info' && !OF_APPLICATIONS.includes(kind)
 
-/** The first that matches a finding qualifies a cluster that works. */
+/** A finding that has ended is listed for a while as `info`. */
+const isOpen = (kind: Kind) => (one: Judged) => one.kind === kind && one.severity !== 'info'
+
+/** The first that matches a finding describes a cluster that is not degraded. */
 const CAVEATS: readonly (readonly [matches: (finding: Judged) => boolean, text: string])[] = [
-  [({ kind }) => kind === 'records-missing', 'records may be missing'],
-  [({ kind }) => kind === 'single-point-of-failure', 'cannot survive the failure of a node'],
-  [({ risk }) => risk === 'records', 'topics with one replica can lose records'],
-  [({ kind }) => kind === 'too-few-replicas', 'some topics cannot survive the failure of a node'],
-  [isClusterWarning, 'has warnings'],
+  [isOpen('certificate-expired'), 'rejecting TLS clients, because a certificate has expired'],
+  [isOpen('disk-filling'), 'working, but a disk is filling up'],
+  [isOpen('records-missing'), 'working, but records may be missing'],
+  [isOpen('single-point-of-failure'), 'working, but cannot survive the failure of a node'],
+  [({ risk }) => risk === 'records', 'working, but topics with one replica can lose records'],
+  [
+    ({ kind }) => kind === 'too-few-replicas',
+    'working, but some topics cannot survive the failure of a node',
+  ],
+  [isClusterWarning, 'working, but has warnings'],
 ]
 
 export function verdictOf(findings: readonly Judged[]): Verdict {
@@ -63,5 +71,5 @@ export function verdictOf(findings: readonly Judged[]): Verdict {
   if (findings.some(isFailure)) return { status: 'degraded', summary: 'degraded' }
   const caveat = CAVEATS.find(([matches]) => findings.some(matches))?.[1]
   if (caveat === undefined) return { status: 'healthy', summary: 'healthy' }
-  return { status: 'warning', summary: `working, but ${caveat}` }
+  return { status: 'warning', summary: caveat }
 }

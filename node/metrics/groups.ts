@@ -179,7 +179,7 @@ const LAG: readonly Family[] = [
       'have read or skipped any number of these records.',
     collect({ level, node }, emit) {
       if (level === 'none') return
-      for (const { records, ...labels } of node.health.sampler?.groups.uncommitted() ?? [])
+      for (const { records, ...labels } of node.health.trends?.groups.uncommitted() ?? [])
         emit(labels, records)
     },
   },

@@ -2,6 +2,8 @@
 import { LISTED_PER_KIND_MAX, WARNING_KINDS } from '../health/findings/finding.ts'
 import type { Family } from './source.ts'
 
+const NAMED_TOPICS = 10
+
 export const HEALTH_FAMILIES: readonly Family[] = [
   {
     name: 'odradek_findings',
@@ -9,7 +11,7 @@ export const HEALTH_FAMILIES: readonly Family[] = [
     help: 'Number of findings of all kinds that this node reports, by severity.',
     collect({ node: { health } }, emit) {
       const counts = { critical: 0, warning: 0, info: 0 }
-      for (const { severity } of health.sampler?.exported() ?? []) counts[severity]++
+      for (const { severity } of health.trends?.exported() ?? []) counts[severity]++
       for (const [severity, count] of Object.entries(counts)) emit({ severity }, count)
     },
   },
@@ -21,7 +23,7 @@ export const HEALTH_FAMILIES: readonly Family[] = [
       'broker, topic, group, client and condition where they apply.',
     *collect({ node: { health } }, emit) {
       const seen = new Set<string>()
-      for (const finding of health.sampler?.exported() ?? []) {
+      for (const finding of health.trends?.exported() ?? []) {
         const { kind, severity, resource, subject, conditions, topics = [], durationMs } = finding
         const { node, topic, group, clientHost } = subject
         const labels = {
@@ -36,7 +38,7 @@ export const HEALTH_FAMILIES: readonly Family[] = [
         // The series without a topic remains for a scraper who may not describe the topics.
         const series = [
           ...(conditions?.map((condition) => ({ ...labels, condition })) ?? [labels]),
-          ...topics.map((name) => ({ ...labels, topic: name })),
+          ...topics.slice(0, NAMED_TOPICS).map((name) => ({ ...labels, topic: name })),
         ]
         for (const one of series) {
           const key = JSON.stringify(one)
@@ -100,7 +102,7 @@ export const HEALTH_FAMILIES: readonly Family[] = [
   {
     name: 'odradek_health_warnings',
     type: 'gauge',
-    help: 'Number of health warnings, by kind. Only the controller counts those about placement.',
+    help: 'Number of health warnings, by kind. Only one node counts those about placement.',
     collect({ node }, emit) {
       const warnings = node.health.warnings()
       for (const kind of WARNING_KINDS) {

@@ -67,7 +67,7 @@ export const SHARE_GROUP_FAMILIES: readonly Family[] = [
     'odradek_share_dead_letters_total',
     'counter',
     'Records that brokers and workers wrote to the dead-letter topics that this node leads.',
-    ({ node, clock }) => node.health.sampler?.queues.countDeadLetters(clock.monotonicMs()) ?? 0,
+    ({ node, clock }) => node.health.trends?.queues.countDeadLetters(clock.monotonicMs()) ?? 0,
   ),
   single(
     'odradek_share_state_writes_failed_total',

@@ -300,7 +300,7 @@ const HEALTH_LAYERS: readonly string[] = [
   'samples',
   'rules',
   'verdict.ts',
-  'monitor.ts sampler.ts',
+  'monitor.ts trend-monitor.ts',
 ]
 
 /** Folders that may import every part of the product. */

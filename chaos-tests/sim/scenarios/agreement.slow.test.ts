@@ -208,6 +208,16 @@ async function check(all: Operated, served: readonly Served[]): Promise<void> {
   await checkGauges(all, nodes)
   await checkFindings(nodes, nodes.at(-1)!)
   await checkVerdicts(all, nodes)
+  const { topics } = await all.withClient((client) => client.metadata(null))
+  for (const { name, partitions } of topics) {
+    const { findings } = await nodes[0]!.findings({ topic: name })
+    const isReported = findings.some(({ kind }) => kind === 'offline-partitions')
+    assert.equal(
+      isReported,
+      [...partitions].some(({ leaderId }) => leaderId < 0),
+      name!,
+    )
+  }
 }
 
 function play(seed: string, count: number, run: (all: Operated, nodes: Served[]) => Promise<void>) {
@@ -249,6 +259,8 @@ describe('chaos-tests/sim: one answer to whether the cluster is healthy', functi
         if (random.pick([true, false, false])) disk.space = () => Promise.resolve(NEARLY_FULL)
         await check(all, nodes)
         const victim = random.pick([all.cluster.controller()!.id, random.pick(ids)])
+        for (let at = random.pick([0, 1, 1, 12]); at > 0; at--)
+          await all.make(`solo-${at}`, [victim])
         if (random.pick([true, false])) all.kill(victim)
         else await drain(all, victim)
         await check(all, nodes)
@@ -313,6 +325,6 @@ describe('chaos-tests/sim: one answer to whether the cluster is healthy', functi
     play('filling', 3, async (all, nodes) => {
       all.node(2).host.disk.space = () => Promise.resolve(NEARLY_FULL)
       await check(all, nodes)
-      assert.equal(summaryOf(await all.withClient(healthOf)), 'working, but has warnings')
+      assert.equal(summaryOf(await all.withClient(healthOf)), 'working, but a disk is filling up')
     }))
 })

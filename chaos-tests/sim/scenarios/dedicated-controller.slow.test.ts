@@ -27,6 +27,18 @@ describe('chaos-tests/sim: dedicated controller', () => {
       assert.equal(after.nodes.find(({ node }) => node === 3)?.status, 'unreachable')
     }))
 
+  it('does not hide the warnings about placement from cluster health', () =>
+    play(async (all) => {
+      if (all.cluster.controller()!.id !== 3) await all.giveControl(3)
+      await all.make('strict', [1, 2], 2)
+      await all.runFor(1000)
+      const { warnings } = await all.withClient(healthOf)
+      assert.deepEqual(
+        warnings.map(({ kind }) => kind),
+        ['too-few-replicas'],
+      )
+    }))
+
   it('leads a partition only while no broker can', () =>
     play(async (all) => {
       await all.make('t', [3, 1])

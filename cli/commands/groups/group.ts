@@ -151,7 +151,13 @@ function readersOf(members: readonly DescribedMember[]): Map<string, string> {
 }
 
 function addAlter(group: Command): void {
-  withSharedOptions(group.command('alter <name>').description('Change the settings of a group'))
+  withSharedOptions(
+    group
+      .command('alter <name>')
+      .description(
+        'Change the settings of a group, or lag.max.wait.ms of all groups that match PREFIX*',
+      ),
+  )
     .option('-c, --config <key=value...>', 'Group settings to add or change')
     .option('-d, --delete-config <key...>', 'Group settings to reset to their defaults')
     .action(
@@ -163,11 +169,9 @@ function addAlter(group: Command): void {
         return withCluster(options, async (cluster) => {
           await alterConfigs(remoteRequests(cluster), { group: name }, Object.fromEntries(changes))
           printStatus(`altered group ${name}`)
-          if (
-            name.endsWith('*') &&
-            changes.some(([key, value]) => key !== MAX_WAIT && value !== null)
-          ) {
-            printStatus(`warning: only ${MAX_WAIT} applies to all groups with this prefix`)
+          const isWait = changes.every(([key, value]) => key === MAX_WAIT || value === null)
+          if (name.includes('*') && !(isWait && /^[^*]*\*$/.test(name))) {
+            printStatus(`warning: * matches other groups only at the end, and only for ${MAX_WAIT}`)
           }
         })
       },

@@ -1,7 +1,7 @@
 /**
  * A finding is a problem that a node observes. Health findings come from the node's present state,
  * and `odradek cluster health`, `/api/v1/health`, the metrics and the alerts all report them. The
- * sampler adds the findings that need a history of samples.
+ * trend monitor adds the findings that need a history of samples.
  */
 import { ofKind, type Severity } from './catalogue.ts'
 import {

@@ -43,7 +43,7 @@ export function availabilityFindings(
     findings.push({
       ...finding,
       title: `${finding.title} in ${topics.length === 1 ? 'topic' : 'topics'} ${listOf(topics)}`,
-      topics: topics.slice(0, NAMED_PARTITIONS),
+      topics,
       causeNode,
       evidence: 'A partition without a leader can be neither read nor written.',
       action: 'Start the nodes that hold the replicas.',

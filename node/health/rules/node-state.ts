@@ -47,7 +47,7 @@ export function* certificateExpiry(
   yield {
     ...ofNode(isExpired ? 'certificate-expired' : 'certificate-expiring', node),
     title: `A certificate of node ${node} ${isExpired ? 'has expired' : 'expires soon'}`,
-    evidence: `Its certificate or CA is valid only until ${new Date(endsMs).toISOString()}.`,
+    evidence: `Its certificate or a CA has the expiry date ${new Date(endsMs).toISOString()}.`,
     action: 'Replace the file. The node loads it without a restart.',
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Warns about a cluster that works, but is less safe or less even than its nodes allow. Only the
- * active controller reports these warnings, because they describe the whole cluster.
+ * Warns about a cluster that works, but is less safe or less even than its nodes allow. Only one
+ * node reports these warnings, because they describe the whole cluster.
  */
 
 import { groupBy } from '../../../base/group-by.ts'

@@ -3,6 +3,7 @@
 import type { Clock } from '../../../base/clock.ts'
 import { Slices } from '../../../base/slices.ts'
 import type { MetadataImage } from '../../../kafka/metadata/image/image.ts'
+import { dedicatedNodes } from '../../../kafka/metadata/placement/cluster-layout.ts'
 import type { Steps } from '../../../kafka/metadata/placement/spread.ts'
 import type { ClusterPlan, PlanningContext } from '../../../kafka/metadata/rebalance/planning.ts'
 import { NO_PLAN, planCluster } from '../../../kafka/metadata/rebalance/planning.ts'
@@ -13,6 +14,16 @@ const TURN_MS = 10
 /** A large cluster is reviewed less often, so that reviews take a constant share of the time. */
 const PAUSE_MS_PER_PARTITION = 2
 const SMALL_CLUSTER_PARTITIONS = 500
+
+/** The controller reviews the cluster. Commands cannot ask a dedicated one, so a broker does. */
+export function reviewerOf({ image, settings }: PlanningContext, controller: number): number {
+  const dedicated = dedicatedNodes(image, settings)
+  if (!dedicated.has(controller)) return controller
+  const brokers = [...image.brokers.values()].filter(
+    (one) => !one.isFenced && !dedicated.has(one.id),
+  )
+  return brokers.length === 0 ? controller : Math.min(...brokers.map(({ id }) => id))
+}
 
 export class PlacementReview {
   /** The result of the last complete review. */
@@ -27,10 +38,10 @@ export class PlacementReview {
     this.#clock = clock
   }
 
-  /** A review may take several calls in a large cluster. Only the active controller reviews. */
-  sample(context: PlanningContext, isController: boolean): void {
+  /** A review may take several calls in a large cluster. */
+  sample(context: PlanningContext, isReviewer: boolean): void {
     const { image } = context
-    if (!isController || storedPlan(image) !== undefined) {
+    if (!isReviewer || storedPlan(image) !== undefined) {
       this.plan = NO_PLAN
       this.#steps = undefined
       this.#reviewed = undefined

@@ -45,7 +45,7 @@ export const HEALTH_KINDS: readonly string[] = [...FINDING_KINDS, ...WARNING_KIN
 
 type SampledWorld = Pick<World, 'disk' | 'logger' | 'certificateEndsMs' | 'tlsFailures'>
 
-export class Sampler {
+export class TrendMonitor {
   readonly groups: GroupSamples
   readonly queues: QueueSamples
   readonly events: EventLog
