@@ -4,7 +4,7 @@
  */
 
 import { createHash } from 'node:crypto'
-import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { copyFileSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { build, type Plugin } from 'esbuild'
@@ -98,7 +98,9 @@ export async function writeConsole(
     logLevel: 'warning',
   })
   writeFileSync(join(outdir, 'licences.txt'), licences(root, Object.keys(metafile.inputs)))
-  cpSync(join(root, 'http/console/static'), outdir, { recursive: true })
+  // On Windows, the `cpSync` of Node 22 ends the process if a path has an accent.
+  const files = join(root, 'http/console/static')
+  for (const name of readdirSync(files)) copyFileSync(join(files, name), join(outdir, name))
   const runbooks = readFileSync(join(root, 'docs/operate/runbooks.md'), 'utf8')
   writeFileSync(join(outdir, 'runbooks.html'), runbooksPage(runbooks))
 }
