@@ -228,6 +228,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   esbuild: [
     'tools/docs/postgres.suite.ts',
     'tools/mutation/bundle.ts',
+    'tools/platforms/others.suite.ts',
     'tools/release/esbuild-options.ts',
     'tools/release/libraries.ts',
     'tools/release/program.ts',

@@ -1,7 +1,8 @@
 /** Follows the README from the tarball on other platforms, and with other tools. */
 import assert from 'node:assert/strict'
-import { writeFileSync } from 'node:fs'
+import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { build } from 'esbuild'
 import { orSkip, prepareNode } from '../rig/toolchains.ts'
 import { Project } from './project.ts'
 import { ReadmeSteps } from './readme-steps.ts'
@@ -69,6 +70,11 @@ const NODE_PLATFORMS: Readonly<Record<string, (project: Project) => Promise<void
     await project.run(`yarn add odradek@file:${tarball}`)
     project.odradek = 'yarn odradek'
     project.node = 'yarn node'
+    // Yarn's loader takes an .mts file for CommonJS.
+    const sources = readdirSync(project.folder).filter((name) => name.endsWith('.mts'))
+    const options = { absWorkingDir: project.folder, outdir: '.', outExtension: { '.js': '.mjs' } }
+    await build({ entryPoints: sources, ...options })
+    project.extension = 'mjs'
   },
 }
 
@@ -107,6 +113,8 @@ function describeReadme(
 for (const [name, install] of Object.entries(NODE_PLATFORMS)) {
   describeReadme(name, install, (steps) => {
     steps.commands()
+    // In the emulator, the decoder can take longer to start than a request may wait.
+    if (name !== 'on ARM64') steps.decoder()
     steps.libraries()
     steps.startCluster()
   })

@@ -22,6 +22,7 @@ export class Project {
   /** The command lines that start the CLI, and a program in TypeScript. */
   odradek = 'node node_modules/odradek/cli/bin.cjs'
   node = 'node'
+  extension = 'mts'
   /** A slower way to start the CLI, through the platform's shell. */
   npx: string | undefined
   /** Converts a line of the platform's shell to one of bash. */

@@ -34,6 +34,11 @@ export class ReadmeSteps {
     return this.#project().run(`${this.#project().odradek} ${words}`)
   }
 
+  #program(name: string): Terminal {
+    const project = this.#project()
+    return project.start(`${project.node} ${name}.${project.extension}`)
+  }
+
   #values(topic: string): Promise<string> {
     return this.#odradek(`consume ${topic} --from-beginning --exit`)
   }
@@ -69,10 +74,18 @@ export class ReadmeSteps {
       await project.run(`${npx} topic create notes --partitions 6`)
       await project.run(`echo hello| ${npx} produce notes`)
       assert.match(await project.run(`${npx} consume notes --from-beginning --exit`), /\bhello\b/)
-      assert.match(await project.run(`${npx} cluster health`), /\bhealthy/)
+      // In an emulator, links can time out while the nodes start.
+      let health: Terminal | undefined
+      const isHealthy = async () => {
+        health = project.start(`${npx} cluster health`)
+        return (await health.ended) === 0
+      }
+      await until(() => `the cluster is healthy:\n${health?.output}`, isHealthy)
       await project.run(`${npx} demo --seconds 2 --rate 50`)
     })
+  }
 
+  decoder(): void {
     it('registers a schema, and decodes records for the console', async () => {
       this.#project().write('order.avsc', SCHEMA)
       await this.#odradek('schema register orders-value order.avsc')
@@ -82,7 +95,6 @@ export class ReadmeSteps {
   }
 
   libraries(): void {
-    const start = (file: string) => this.#project().start(`${this.#project().node} ${file}`)
     /** Stops the program, which must not have logged a warning. */
     const stop = async (program: Terminal) => {
       await program.interrupt()
@@ -90,13 +102,13 @@ export class ReadmeSteps {
     }
 
     it('produces and consumes', async () => {
-      const program = start('hello.mts')
+      const program = this.#program('hello')
       await program.until(/ann: hello/)
       await stop(program)
     })
 
     it('processes a stream', async () => {
-      const program = start('count.mts')
+      const program = this.#program('count')
       const hasTotal = async () => {
         const { odradek } = this.#project()
         const reader = this.#project().start(`${odradek} consume totals --from-beginning --exit`)
@@ -107,7 +119,7 @@ export class ReadmeSteps {
     })
 
     it('runs a job', async () => {
-      const program = start('jobs.mts')
+      const program = this.#program('jobs')
       await program.until(/mailing ann@example\.com/)
       await stop(program)
     })
@@ -115,8 +127,9 @@ export class ReadmeSteps {
 
   startCluster(): void {
     it('tests against a cluster of its own', async () => {
-      const project = this.#project()
-      assert.match(await project.run(`${project.node} failover.test.mts`), /\bpass 1\b/)
+      const program = this.#program('failover.test')
+      assert.equal(await program.ended, 0, program.output)
+      assert.match(program.output, /\bpass 1\b/)
     })
   }
 
