@@ -24,6 +24,8 @@ export interface WaitingRequest {
   heldBytes: number
 }
 
+/** A smaller request expands to at most about 12 MB, so a second pass over it is not worth it. */
+const TINY_BYTES = 512
 const NONE: BatchSummaries = new Map()
 
 export class WaitingRequests {
@@ -44,7 +46,8 @@ export class WaitingRequests {
     end: number,
   ): BatchTask[] | undefined {
     const { workers, header, reader, produce } = this.#deps
-    if (workers === undefined) return undefined
+    if (workers === undefined || end - start < Math.min(workers.worthBytes, TINY_BYTES))
+      return undefined
     try {
       header.parse(buffer, start, end)
       const version = header.apiVersion

@@ -11,6 +11,17 @@ import { encodeBatch } from './records.ts'
 const NOW_MS = 10_000
 const REJECT_ALL = { begin() {}, check: () => ({ error: INVALID_RECORD, message: 'no' }) }
 
+const LENIENT: AppendRules = {
+  maxMessageBytes: 50_000,
+  timestampType: 'CreateTime',
+  timestampBeforeMaxMs: 1000,
+  timestampAfterMaxMs: 1000,
+  requiresKey: false,
+  compressionType: 'producer',
+  allowsZstd: true,
+  isClient: true,
+}
+
 function rulesOf(random: SimRandom): AppendRules {
   return {
     recordFilter: random.chance(0.1) ? REJECT_ALL : undefined,
@@ -71,8 +82,7 @@ describe('base/wire/batch/batch-summary', () => {
   })
 
   it('rejects a batch that expands too much, names the limit, and decompresses it once', () => {
-    const rules = { ...rulesOf(new SimRandom(SEED)), maxMessageBytes: 50_000 }
-    rules.recordFilter = undefined
+    const rules = LENIENT
     const records = [{ timestampMs: NOW_MS, key: Buffer.of(), value: Buffer.alloc(34e6) }]
     const batch = encodeBatch(records, { compression: 'gzip' })
     const summary = SUMMARIZE.run(batch, [taskOf(batch, 0, batch.length, rules)!]).get(0)
@@ -80,11 +90,20 @@ describe('base/wire/batch/batch-summary', () => {
     assert.deepEqual(helped, { ...inline, workBytes: 0 })
     assert.equal(inline.error, MESSAGE_TOO_LARGE)
     assert.match(inline.message!, /33654432 bytes.*max\.message\.bytes/)
-    const raised = { ...rules, maxMessageBytes: 1e6, compressionType: 'producer' } as const
-    assert.equal(
-      resultOf(batch, { ...raised, timestampType: 'LogAppendTime' }, summary).error,
-      NONE,
-    )
+    assert.equal(resultOf(batch, { ...rules, maxMessageBytes: 1e6 }, summary).error, NONE)
+  })
+
+  it('lets a batch that recompression makes too large be rejected without its bytes', () => {
+    const rules = { ...LENIENT, compressionType: 'uncompressed' } as const
+    const records = [{ timestampMs: NOW_MS, key: null, value: Buffer.alloc(5e6) }]
+    const batch = encodeBatch(records, { compression: 'gzip' })
+    const summary = SUMMARIZE.run(batch, [taskOf(batch, 0, batch.length, rules)!]).get(0)!
+    assert.equal(summary.recompressed, undefined)
+    const helped = resultOf(batch, rules, summary)
+    assert.deepEqual(helped, { ...resultOf(batch, rules), inflatedBytes: 0, workBytes: 0 })
+    assert.equal(helped.error, MESSAGE_TOO_LARGE)
+    const raised = { ...rules, maxMessageBytes: 6e6 }
+    assert.deepEqual(resultOf(batch, raised, summary), resultOf(batch, raised))
   })
 
   it('counts the work for a batch that cannot be decompressed, and so has no summary', () => {

@@ -44,7 +44,9 @@ interface RecordsSummary {
   readonly hasKeyless: boolean
   /** The size of the decompressed records. */
   readonly recordBytes: number
-  /** The records in `codec`, unless the batch already has that one. */
+  /** The size of the batch in `codec`. */
+  readonly storedBytes: number
+  /** The records in `codec`, unless the batch already has that one, or they are too large. */
   readonly recompressed: Uint8Array | undefined
 }
 
@@ -74,7 +76,7 @@ export function costOfBatch(source: Buffer, start: number, end: number): number 
   return Math.max(end - start, Math.floor(expandedBytes / USUAL_EXPANSION))
 }
 
-/** Recompression can enlarge records, so a job ends once its results have this size. */
+/** Recompression can enlarge records, so a job returns only this many bytes of them. */
 const RESULT_BYTES_MAX = 4 * 1024 * 1024
 
 function summarize(source: Buffer, tasks: readonly BatchTask[]): BatchSummaries {
@@ -83,9 +85,10 @@ function summarize(source: Buffer, tasks: readonly BatchTask[]): BatchSummaries 
   for (const { start, end, codec, limitBytes } of tasks) {
     try {
       const summary = summaryOf(source.subarray(start, end), codec, limitBytes)
-      resultBytes += summary?.recompressed?.length ?? 0
-      if (resultBytes > RESULT_BYTES_MAX) break
-      if (summary !== undefined) summaries.set(start, summary)
+      if (summary === undefined) continue
+      resultBytes += summary.recompressed?.length ?? 0
+      const isKept = resultBytes <= RESULT_BYTES_MAX
+      summaries.set(start, isKept ? summary : { ...summary, recompressed: undefined })
     } catch (error) {
       if (!(error instanceof DecompressionError)) throw error
       if (error.fault === 'too-large') summaries.set(start, { recordBytes: limitBytes + 1 })
@@ -94,7 +97,7 @@ function summarize(source: Buffer, tasks: readonly BatchTask[]): BatchSummaries 
   return summaries
 }
 
-function summaryOf(batch: Buffer, codec: Codec, limitBytes: number): BatchSummary | undefined {
+function summaryOf(batch: Buffer, codec: Codec, limitBytes: number): RecordsSummary | undefined {
   if (batch.length < RECORDS_AT || batchSizeAt(batch, 0) !== batch.length) return undefined
   const sent = codecAt(batch, 0)
   if (sent === undefined) return undefined
@@ -116,5 +119,6 @@ function summaryOf(batch: Buffer, codec: Codec, limitBytes: number): BatchSummar
   const recordBytes = records.length
   // zlib's handle would keep its output until a full garbage collection.
   if (sent === 'gzip' && records.length > Buffer.poolSize) freeBuffer(Buffer.from(records.buffer))
-  return { codec, minDelta, maxDelta, hasKeyless, recordBytes, recompressed }
+  const storedBytes = RECORDS_AT + (recompressed ?? body).length
+  return { codec, minDelta, maxDelta, hasKeyless, recordBytes, storedBytes, recompressed }
 }

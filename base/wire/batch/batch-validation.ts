@@ -427,11 +427,15 @@ class BatchChecker {
       return true
     }
     if (summary.codec !== task.codec) return false
-    const { codec, minDelta, maxDelta, hasKeyless, recompressed } = summary
+    const { codec, minDelta, maxDelta, hasKeyless, storedBytes, recompressed } = summary
     if (this.#isSuspect(hasKeyless, minDelta, maxDelta)) return false
     this.#setMaxTimestamp(maxDelta)
-    if (recompressed === undefined) this.#correctTimestamps()
-    else this.#replaceBody(recompressed, codec)
+    if (storedBytes > this.#rules.maxMessageBytes)
+      rejectSize(this.#verdict, storedBytes, this.#rules)
+    else if (recompressed !== undefined) this.#replaceBody(recompressed, codec)
+    else if (codec === CODECS[attributesAt(this.#source, this.#start) & CODEC_MASK])
+      this.#correctTimestamps()
+    else return false
     return true
   }
 
@@ -631,7 +635,10 @@ class BatchChecker {
   #rewrite(records: Buffer, codec: Codec): void {
     this.#verdict.workBytes +=
       CODEC_CALL_BYTES + records.length * (codec === 'gzip' ? GZIP_COST : 1)
-    this.#replaceBody(compress(codec, records), codec)
+    const body = compress(codec, records)
+    const sizeBytes = BATCH_HEADER_BYTES + body.length
+    if (sizeBytes > this.#rules.maxMessageBytes) rejectSize(this.#verdict, sizeBytes, this.#rules)
+    else this.#replaceBody(body, codec)
   }
 
   #replaceBody(body: Uint8Array, codec: Codec): void {
@@ -645,9 +652,6 @@ class BatchChecker {
     sealBatch(batch, 0, batch.length)
     verdict.sizeBytes = batch.length
     verdict.rewritten = batch
-    if (batch.length <= this.#rules.maxMessageBytes) return
-    verdict.rewritten = undefined
-    rejectSize(verdict, batch.length, this.#rules)
   }
 }
 
