@@ -119,6 +119,8 @@ export interface ReplicaDeps {
    * if the controller confirms, in this epoch, that it will not elect this replica.
    */
   onImpairment(replica: Replica, reason: 'damaged' | 'dropping' | 'full'): Promise<boolean>
+  /** Replaces the replica with one whose log has been opened again, if that is possible now. */
+  reopen(replica: Replica): void
   /**
    * Reports that this epoch's leader lacks committed records, waiting for a controller if needed.
    * Resolves with true if there is no better leader, and false if the epoch has ended.

@@ -33,6 +33,7 @@ import type { PartitionDeps } from '../../replication/partition.ts'
 import { Partition } from '../../replication/partition.ts'
 import type { ReplicationProbe } from '../../replication/probe.ts'
 import { copyRange, noCopy } from '../../replication/repair/range-copy.ts'
+import type { Replica } from '../../replication/role.ts'
 import type { ReplicaTransport } from '../../replication/stream/transport.ts'
 import { Starts } from '../../storage/log/concurrency.ts'
 import type { Doubt } from '../../storage/log/integrity/doubts.ts'
@@ -166,7 +167,8 @@ export class Partitions implements DataPort {
       ...context,
       find: (topic, index) => this.find(topic, index),
       bytesPerSecond: () => deps.moveRate?.() ?? Number.POSITIVE_INFINITY,
-      restart: (partition, replace) => this.#restart(partition, replace),
+      restart: (partition, replace) =>
+        partition.log.integrity.doubts.length > 0 ? undefined : this.#restart(partition, replace),
     })
     this.#failures = new ReplicaFailures(context)
     this.#objections = new ObjectionQueue({
@@ -212,6 +214,7 @@ export class Partitions implements DataPort {
         void this.#failures.report(partition, 'storage')
       },
       onImpairment: (partition, reason) => this.#failures.report(partition, reason),
+      reopen: (replica) => this.#reopen(replica),
       onLeaderLacks: (partition) => this.#objections.object(partition),
       onYield: (partition, nodeId, endOffset) => this.#handover.offer(partition, nodeId, endOffset),
       currentLeaderEpoch: (topicId, index) => this.#currentLeaderEpoch(topicId, index),
@@ -234,6 +237,14 @@ export class Partitions implements DataPort {
   #rackOf(nodeId: number): string | undefined {
     if (this.#deps.isRackAware?.() !== true) return undefined
     return this.#image.brokers.get(nodeId)?.rack ?? undefined
+  }
+
+  #reopen({ topic, index, log, watermark }: Replica): void {
+    const { store, logger } = this.#deps
+    const replace = () => store.mover.reopen(log, watermark.sure)
+    if (this.#restart(this.find(topic, index)!, replace) === undefined) return
+    const message = 'Reopening a repaired log to derive its producer state again'
+    logger.info(message, { event: 'replica.reopening', topic, partition: index })
   }
 
   /** See `DirectoryMovesDeps.restart`. */
@@ -813,7 +824,7 @@ const NO_LEADER: LeaderHint = { leaderId: -1, leaderEpoch: -1 }
 function canRestart(partition: Partition, image: PartitionImage): boolean {
   const { state, log, watermark } = partition
   if (state !== 'leading' && state !== 'following') return false
-  if (log.integrity.doubts.length > 0 || !watermark.isWhole || log.isEndChanging) return false
+  if (!watermark.isWhole || log.isEndChanging) return false
   if (state === 'following') return true
   // An older image may show the same members, and then be followed by one that lacks some of them.
   if (partition.leader?.isr.partitionEpoch !== image.partitionEpoch) return false

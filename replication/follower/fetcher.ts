@@ -119,8 +119,12 @@ export class Fetcher implements LeaderSink, Flushable {
     followed.isOver = true
     this.#retries.delete(followed)
     partition.following.end(followed)
-    this.unsubscribe(followed, partition.state === 'failed')
-    if (this.#followed.size === 0) this.#disconnect()
+    // Reopening a log can take long, and the leader's writes must not wait for it.
+    const isLeaving = partition.state === 'failed' || partition.log.repair.needsReopen
+    this.unsubscribe(followed, isLeaving)
+    if (this.#followed.size > 0) return
+    if (isLeaving && !this.#writer.isEmpty) this.#stream?.stream?.send(this.#writer.take())
+    this.#disconnect()
   }
 
   unsubscribe(followed: Followed, isFailed: boolean): void {

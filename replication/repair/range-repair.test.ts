@@ -14,7 +14,52 @@ async function withHole(): Promise<ReplicaFixture> {
   })
 }
 
+/** Like `withHole`, but recovery has replayed the log across the hole. */
+async function withStaleState(): Promise<ReplicaFixture> {
+  const { storage, deps } = await withHole()
+  storage.recoveryPoint = undefined
+  await storage.restart()
+  await storage.checkpoint()
+  return new ReplicaFixture(storage, { readRange: deps.readRange })
+}
+
 describe('replication/repair/range-repair', () => {
+  it('hands over before it repairs and reopens a log with stale state', async () => {
+    const fixture = await withStaleState()
+    await fixture.lead({ isr: [0, 1] }).run(0.5)
+    assert.deepEqual([fixture.reports, fixture.log.integrity.needsRepair], [['damaged'], true])
+    await fixture.run(100)
+    assert.deepEqual([fixture.reports.at(-1), fixture.storage.read()], ['reopen', 'abc'])
+  })
+
+  it('leaves the ISR when it closes a followed log to reopen it', async () => {
+    const fixture = await withStaleState()
+    await fixture.lead({ leaderId: 1 }).run(100)
+    assert.equal(fixture.reports.at(-1), 'reopen')
+    fixture.fetchers.remove(fixture.partition)
+    const messages = fixture.leaders[0]!.take('onUnsubscribe')
+    assert.deepEqual(
+      messages.map(([, isFailed]) => isFailed),
+      [true],
+    )
+  })
+
+  it('leads with stale state while no other replica is intact', async () => {
+    const fixture = await withStaleState()
+    fixture.deps.readRange = async (_, { toOffset }) => noCopy('CORRUPT', toOffset)
+    await fixture.lead({ isr: [0, 1] }).run(1000)
+    assert.deepEqual(fixture.reports, [])
+  })
+
+  it('hands over before it verifies a large segment', async () => {
+    const storage = await logOf('a1')
+    await storage.commit(...Array.from({ length: 17 }, () => 'x'.repeat(1_000_000)))
+    const fixture = new ReplicaFixture(storage)
+    await fixture.lead({ isr: [0, 1] }).run()
+    fixture.log.integrity.suspectRange({ fromOffset: 0, toOffset: 1 })
+    assert.deepEqual(fixture.reports, ['damaged'])
+  })
+
   it('keeps leading and trying while the other replicas are down', async () => {
     const fixture = await withHole()
     const { readRange } = fixture.deps

@@ -1,6 +1,7 @@
 /**
  * Repeats the repair of a replica's damaged segments (storage/log/repair/log-repair.ts) until it
- * succeeds, and reports a further doubt if it cannot.
+ * succeeds, and reports a further doubt if it cannot. Stale producer state is then corrected by
+ * reopening the log, which a leader does only after it has tried to hand over.
  */
 
 import { Backoff } from '../../base/backoff.ts'
@@ -17,6 +18,8 @@ const RETRY_MAX_MS = 5000
  * passing leadership back and forth.
  */
 const HANDOVER_INTERVAL_MS = 20_000
+/** Repairing a larger segment takes longer than a handover, and its readers would have to wait. */
+const QUICK_REPAIR_BYTES = 16 * 1024 * 1024
 
 export class RangeRepair {
   /** Corrupt ranges that the operator has allowed to be dropped with `skip-corrupt`. */
@@ -29,12 +32,15 @@ export class RangeRepair {
   #isRunning = false
   #blockedMs = Number.NEGATIVE_INFINITY
   #hasLoggedFailure = false
+  /** A log that has just been opened, for example on a full disk, is not reopened immediately. */
+  readonly #reopenAtMs: number
 
   /** `onRepaired` is called after a repair has made corrupt records readable again. */
   constructor(owner: Replica, deps: ReplicaDeps, onRepaired: () => void) {
     this.#owner = owner
     this.#deps = deps
     this.#onRepaired = onRepaired
+    this.#reopenAtMs = owner.log.repair.needsReopen ? deps.clock.monotonicMs() + RETRY_MAX_MS : 0
   }
 
   /** Starts an attempt soon, if the log has a suspect segment. */
@@ -42,6 +48,21 @@ export class RangeRepair {
     if (!this.#isWanted) return
     this.#backoff = new Backoff(RETRY_MS, RETRY_MAX_MS)
     if (!this.#isRunning) this.#schedule(0)
+    if (this.#owner.state === 'leading') void this.#handOverIfBetter()
+  }
+
+  /** Hands over if the repair is slow, or if the state is stale and another replica is intact. */
+  async #handOverIfBetter(): Promise<void> {
+    const { integrity, repair } = this.#owner.log
+    const unverified = integrity.damagedSegments.filter((one) => integrity.isSuspect(one))
+    if (unverified.some((one) => one.sizeBytes > QUICK_REPAIR_BYTES)) return this.#reportBlocked()
+    const [hole] = integrity.holes
+    // Mutation test: lead-with-stale-state
+    if (!repair.isStale || hole === undefined) return
+    for (const donor of donorsOf(this.#owner, this.#deps, this.#owner.isr)) {
+      const { state } = await donor.read(hole.fromOffset, hole.toOffset)
+      if (state === 'INTACT' && this.#owner.state === 'leading') return this.#reportBlocked()
+    }
   }
 
   stop(): void {
@@ -65,6 +86,7 @@ export class RangeRepair {
     this.#isRunning = true
     try {
       if (this.#isWanted) await this.#attempt()
+      if (this.#isWanted && this.#owner.log.repair.needsReopen) await this.#reopen()
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
       this.#onStorageError(error)
@@ -94,6 +116,15 @@ export class RangeRepair {
     if ((await checkLeader(owner, this.#deps, fromOffset)) !== 'intact') return
     if (owner.state !== 'following' || !log.integrity.needsRepair) return
     log.integrity.report({ kind: 'unrepairable', fromOffset: incompatibleFrom })
+  }
+
+  async #reopen(): Promise<void> {
+    const owner = this.#owner
+    if (this.#deps.clock.monotonicMs() < this.#reopenAtMs) return
+    await owner.log.repair.prepareReopen()
+    if (owner.state === 'leading' && owner.isr.length > 1)
+      await this.#deps.onImpairment(owner, 'damaged')
+    if (this.#isWanted) this.#deps.reopen(owner)
   }
 
   /**

@@ -63,6 +63,7 @@ export class TestNode {
   #peers = new Map<number, RpcPeer>()
   readonly #watched = new Set<Partition>()
   readonly #waiting = new Set<Partition>()
+  readonly #leaderships = new Map<number, Leadership>()
   readonly #opening = new Map<number, Leadership>()
 
   constructor(cluster: TestCluster, nodeId: number) {
@@ -188,6 +189,7 @@ export class TestNode {
       return
     }
     const partition = this.partitions[index]
+    this.#leaderships.set(index, leadership)
     if (partition !== undefined) {
       partition.lead(leadership)
       return
@@ -231,6 +233,7 @@ export class TestNode {
         },
         onImpairment: (one) =>
           this.#cluster.controller.impaired(one.index, this.nodeId, one.leaderEpoch),
+        reopen: () => void this.#reopen(partition),
         onLeaderLacks: (one) =>
           this.#cluster.controller.objected(one.index, this.nodeId, one.leaderEpoch),
         onYield: async (one, nodeId, endOffset) =>
@@ -248,6 +251,18 @@ export class TestNode {
     const leadership = this.#opening.get(index)!
     this.#opening.delete(index)
     partition.lead(leadership)
+  }
+
+  async #reopen(partition: Partition): Promise<void> {
+    const { index, log, watermark } = partition
+    if (!watermark.isWhole || partition.state === 'truncating') return
+    const { boots } = this
+    this.partitions[index] = undefined
+    this.#opening.set(index, this.#leaderships.get(index)!)
+    this.fetchers.remove(partition)
+    partition.close()
+    await this.store.mover.reopen(log, watermark.sure)
+    if (this.isRunning && this.boots === boots) await this.#open(index)
   }
 
   /** Retries for as long as the disk is full. */

@@ -136,7 +136,7 @@ export class ReplicaFixture {
   readonly deps: Deps
   readonly service: ReplicaService
   readonly fetchers: Fetchers
-  /** The reasons of `onImpairment`, and 'objection' and 'failure', in order. */
+  /** The reasons of `onImpairment`, and 'objection', 'failure' and 'reopen', in order. */
   readonly reports: string[] = []
   readonly proposals: { change: IsrChange; respond(verdict: IsrVerdict): void }[] = []
   /** The streams that the node has opened to leaders. */
@@ -173,6 +173,7 @@ export class ReplicaFixture {
     this.deps = {
       ...node,
       ...defaultDeps((index) => this.partitions[index]!),
+      reopen: () => this.reports.push('reopen'),
       isr: {
         alterPartition: (change) =>
           new Promise((respond) => this.proposals.push({ change, respond })),

@@ -353,7 +353,6 @@ export class PartitionLog implements CleanableLog {
       this.#reader.forgetHints()
     }
     this.#state.checkOrder()
-    await this.repair.rederive()
   }
 
   sizeBytes(): number {

@@ -4,6 +4,7 @@ import { BACKUP, CORRUPTION, DISKS, FAILOVER, POWER, TIER, TOMBSTONES } from './
 
 const JOURNAL = 'storage/log/journal/journal.test.js'
 const OPERATOR = 'storage/log/store/operator-acts.slow.test.js'
+const REPAIRED = 'storage/log/repair/repaired-state.test.js'
 const DEFERRED = 'storage/log/write/recent-batches.test.js'
 
 export const STORAGE_BUGS: readonly Bug[] = [
@@ -210,9 +211,23 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'keep-stale-producer-state',
     name: 'producer state is not rebuilt after a repair',
+    file: 'storage/log/recovery/recovery.js',
+    mutation: value('state.finishReplay()'),
+    test: REPAIRED,
+  },
+  {
+    id: 'restore-aborted-records',
+    name: 'a repair brings back aborted records without their index entries',
     file: 'storage/log/repair/log-repair.js',
-    mutation: never,
-    test: 'storage/log/state/transaction-state.test.js',
+    mutation: value('false'),
+    test: REPAIRED,
+  },
+  {
+    id: 'lead-with-stale-state',
+    name: 'a replica leads with stale producer state although another one is intact',
+    file: 'replication/repair/range-repair.js',
+    mutation: always,
+    test: 'replication/repair/range-repair.test.js',
   },
   {
     id: 'skip-journal-fsync',

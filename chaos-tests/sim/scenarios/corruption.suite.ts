@@ -636,8 +636,10 @@ describe('chaos-tests/sim: corruption', () => {
         await topic.configure({ 'corrupt.skip.ranges': `0:${kept}-29` })
         await topic.repaired()
         if (what.includes('compacted')) {
+          const { log } = topic.replica(1)!
+          const before = log.compactions
           await topic.configure(COMPACTED)
-          await all.until('it is compacted', () => topic.replica(1)!.log.compactions > 1)
+          await all.until('it is compacted', () => log.compactions > before)
           await all.cluster.sim.runFor(5000)
         }
         assert.deepEqual(await topic.read(), topic.values.slice(0, kept))

@@ -9,6 +9,9 @@ import { Operated } from './operated-cluster.ts'
 
 export const ALL = [1, 2, 3]
 
+/** Built once, because its timestamp is the real time, which must not decide when a log rolls. */
+const LATE_BATCH = recordBatch({ values: [Buffer.alloc(1500, 'late')] })
+
 export function story(
   name: string,
   play: (topic: CorruptedTopic, all: Operated) => Promise<void>,
@@ -39,7 +42,7 @@ export function story(
 
 /** Writes one record with acks=1, and returns the error code. */
 export function append(topic: CorruptedTopic, id: number): number {
-  const batch = recordBatch({ values: [Buffer.alloc(1500, 'late')] })
+  const batch = Buffer.from(LATE_BATCH)
   const options = { acks: 1, nowMs: maxTimestampAt(batch, 0), allowsZstd: true } as const
   const outcome = new AppendOutcome()
   topic.replica(id)!.writes.append(batch, 0, batch.length, options, outcome)

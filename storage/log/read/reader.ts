@@ -33,7 +33,6 @@ import type { AbortedEntry } from '../producers/transaction-index.ts'
 import { Found, RELATIVE_OFFSET_MAX, Segment } from '../segment/segment.ts'
 import { ignoreStorageError } from '../shortage.ts'
 import type { LogState } from '../state/log-state.ts'
-import { canRederive } from '../state/rederive.ts'
 import { CachedRanges } from './cached-ranges.ts'
 
 /** From this size, streaming one segment per fetch is faster than buffering several. */
@@ -229,8 +228,11 @@ export class LogReader {
     if (integrity.hasUndecided(fromOffset, toOffset)) {
       throw new CorruptionError(directory, 'a transaction marker may be in a corrupt range')
     }
-    if (canRederive(this.#state)) {
-      throw new CorruptionError(directory, 'the transaction indexes are being rebuilt')
+    if (this.#state.derivableFrom !== undefined) {
+      throw new CorruptionError(
+        directory,
+        'the transaction indexes are stale until the log reopens',
+      )
     }
     const ranges: AbortedEntry[] = []
     let segment: Segment | undefined = this.#state.segmentAt(fromOffset)

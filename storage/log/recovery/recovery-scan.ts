@@ -20,6 +20,7 @@ import {
   loadSnapshot,
   makeFile,
   makeGapsDurable,
+  markStale,
   markTruncation,
   removeIfThere,
   removeSegment,
@@ -31,7 +32,6 @@ import {
   trimIndexes,
   writeSnapshot,
 } from '../state/segment-files.ts'
-import { markStale } from '../state/stale-markers.ts'
 import { placeholder } from './missing-segments.ts'
 import { partOf, saveSalvage } from './salvage.ts'
 import { isDurableGap, isTornWrite, isUnflaggedGap } from './torn-write.ts'

@@ -20,7 +20,6 @@ import { hasFailedSync, markFailedSync } from '../state/failed-sync.ts'
 import { startsOf } from '../state/leader-epochs.ts'
 import { type LogOptions, LogState, type NewLogOptions } from '../state/log-state.ts'
 import { rebuildEpochs, rebuildSegment } from '../state/rebuild-indexes.ts'
-import { rederive } from '../state/rederive.ts'
 import {
   isFull,
   loadSnapshot,
@@ -38,6 +37,7 @@ import { findMissingSegments, placeholder } from './missing-segments.ts'
 import type { Listing } from './recovery-scan.ts'
 import { recoverTail } from './recovery-scan.ts'
 import { loadSalvage } from './salvage.ts'
+import { deriveStaleState } from './stale-state.ts'
 
 const NAME = /^(\d{20})\.(log|snapshot|index|timeindex|txnindex|sums|stale)$/
 
@@ -121,19 +121,14 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   hideEpochsOfHoles(state, savedTo)
   await loadSalvage(state)
   if (lacksAnEnd(state)) state.integrity.report({ kind: 'short' })
-  await finishRederiving(state)
-  await state.expireProducers()
-  state.checkOrder()
-}
-
-/** The process may have ended between a repair and the rebuild of the producer state. */
-async function finishRederiving(state: LogState): Promise<void> {
-  try {
-    await rederive(state)
-  } catch (error) {
+  // Mutation test: keep-stale-producer-state
+  const deriving = deriveStaleState(state)
+  await deriving.catch((error: unknown) => {
     if (!isFull(error)) throw error
     sayFull(state, error)
-  }
+  })
+  await state.expireProducers()
+  state.checkOrder()
 }
 
 function markedBytes({ deps, directory }: LogState): number {

@@ -13,13 +13,8 @@ import { discardSalvage, readSalvage } from '../recovery/salvage.ts'
 import type { CorruptRange, SalvagedPiece, Verification } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
-import { canRederive, rederive } from '../state/rederive.ts'
-import { markStale } from '../state/stale-markers.ts'
-import {
-  isLaterStateStale,
-  replayTransactions,
-  withLostMarkers,
-} from '../state/transaction-state.ts'
+import { replayTransactions } from '../state/rebuild-producers.ts'
+import { markStale, saveStaleFiles } from '../state/segment-files.ts'
 import { examine, isPossibleGap } from '../state/verification.ts'
 import type { Housekeeping } from '../write/housekeeping.ts'
 import type { LogWork } from '../write/log-work.ts'
@@ -75,7 +70,23 @@ export class LogRepair {
 
   /** Whether an attempt may have anything to do. */
   get isNeeded(): boolean {
-    return this.#state.integrity.needsRepair || this.#state.staleOffsets.length > 0
+    return this.#state.integrity.needsRepair || this.isStale
+  }
+
+  /** Whether the producer state or the transaction indexes may not match the records. */
+  get isStale(): boolean {
+    return this.#state.staleOffsets.length > 0
+  }
+
+  /** Whether closing the log and opening it again would correct stale state. */
+  get needsReopen(): boolean {
+    return this.#state.derivableFrom !== undefined
+  }
+
+  /** Writes what a full disk may have left only in memory. Rejects with StorageError. */
+  async prepareReopen(): Promise<void> {
+    await saveStaleFiles(this.#state)
+    this.#writer.storeDeferred()
   }
 
   /** Whether a replica has records that only an open descriptor or the page cache still holds. */
@@ -124,17 +135,7 @@ export class LogRepair {
       }
       if (donors.isIncompatible) result.incompatibleFrom ??= verification.holes[0]?.fromOffset
     }
-    // A hole also ends if it is deleted, or can be read again.
-    await this.rederive()
     return result
-  }
-
-  /** Rebuilds stale producer state once its hole is gone. Rejects with StorageError. */
-  async rederive(): Promise<void> {
-    const state = this.#state
-    // Mutation test: keep-stale-producer-state
-    if (canRederive(state) && this.#work.isUsable)
-      await this.#work.changeEnd(() => rederive(state).then(() => async () => {}))
   }
 
   /**
@@ -290,8 +291,7 @@ export class LogRepair {
       const isPartial = rewrite.unavailable.length > 0
       if (isPartial && state.offsets.savedRecoveryPoint < segment.nextOffset)
         throw new RewriteAbandoned()
-      if (await this.#indexTransactions(segment, target, rewrite))
-        await markStale(state, segment.baseOffset)
+      await this.#indexTransactions(segment, target.segment, rewrite)
       // The new segment may lack deleted records, so a crash must not undo their deletion.
       await this.#upkeep.saveLogStart()
       // A donor's copy may hold superseded records, so the range has to be compacted again.
@@ -308,32 +308,28 @@ export class LogRepair {
       state.integrity.suspect(repaired)
       await examine(state, repaired)
     }
-    await this.rederive()
     return true
   }
 
   /**
-   * Fills the replacement's transaction index. Returns true if the producer state and the
-   * transaction indexes of later segments have to be rebuilt.
+   * Fills the replacement's transaction index. The snapshots and the other indexes stay valid,
+   * unless the replacement has other transactions than the segment had.
    */
-  async #indexTransactions(
-    segment: Segment,
-    target: Replacement,
-    rewrite: SegmentRewrite,
-  ): Promise<boolean> {
-    const lost = rewrite.unavailable
-    target.segment.nextOffset = segment.nextOffset
-    const replayed = await replayTransactions(this.#state, target.segment, [])
-    // The snapshot before the segment would otherwise be replayed without the dropped records.
-    const isStale = rewrite.dropsDeleted && replayed.producers.size > 0
-    if (lost.length > 0) {
-      const known = segment.indexes.aborted.all()
-      target.segment.indexes.mayLackAborts = segment.indexes.mayLackAborts || known === undefined
-      target.segment.indexes.aborted.replace(withLostMarkers(replayed.aborted, known ?? [], lost))
-      return isStale
-    }
-    target.segment.indexes.aborted.replace(replayed.aborted)
-    return isStale || isLaterStateStale(this.#state, segment, replayed)
+  async #indexTransactions(old: Segment, fresh: Segment, rewrite: SegmentRewrite): Promise<void> {
+    const state = this.#state
+    fresh.nextOffset = old.nextOffset
+    const { aborted, producers } = await replayTransactions(state, fresh, [])
+    const isPartial = rewrite.unavailable.length > 0
+    // Only the old index has the transactions whose markers are still in a hole.
+    const known = isPartial ? old.indexes.aborted.all() : undefined
+    fresh.indexes.mayLackAborts = isPartial && (old.indexes.mayLackAborts || known === undefined)
+    fresh.indexes.aborted.replace(known ?? aborted)
+    // Compaction may have removed aborted batches that the donor has, and their index entries.
+    const wasCompacted = state.mayHaveGaps && (old.hasGaps || old.state === 'missing')
+    // Mutation test: restore-aborted-records
+    const addsTransactions = wasCompacted && rewrite.copiesTransactions
+    if (addsTransactions || (rewrite.dropsDeleted && producers.size > 0))
+      await markStale(state, old.baseOffset)
   }
 
   #report(holes: readonly CorruptRange[], rewrite: SegmentRewrite, donors: Donors): void {

@@ -4,7 +4,12 @@
  * replacement is complete and durable.
  */
 
-import { baseOffsetAt, batchSizeAt, lastOffsetAt } from '../../../base/wire/batch/batch-layout.ts'
+import {
+  baseOffsetAt,
+  batchSizeAt,
+  isTransactionalAt,
+  lastOffsetAt,
+} from '../../../base/wire/batch/batch-layout.ts'
 import {
   type CorruptRange,
   isCovered,
@@ -14,11 +19,11 @@ import {
 import { scanSegment } from '../segment/scan.ts'
 import { RELATIVE_OFFSET_MAX, type Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
-import { replayTransactions } from '../state/transaction-state.ts'
+import { replayTransactions } from '../state/rebuild-producers.ts'
 import { isPossibleGap } from '../state/verification.ts'
 import type { Replacement } from '../write/replacement.ts'
 import { MISPLACED_BYTES } from '../write/truncation.ts'
-import type { Donors, Miss } from './donors.ts'
+import { type Donors, intactBatches, type Miss } from './donors.ts'
 import { lostMarkers } from './lost-markers.ts'
 import { placeholderAt, placeholders } from './placeholders.ts'
 import type { Donation } from './range-messages.ts'
@@ -65,6 +70,8 @@ export class SegmentRewrite {
   readonly skipped: CorruptRange[] = []
   /** The replacement lacks records below the log start offset. */
   dropsDeleted = false
+  /** The replacement has transactional batches from a donor. */
+  copiesTransactions = false
   readonly #deps: RewriteDeps
   readonly #cuts: number
   #target!: Replacement
@@ -183,6 +190,9 @@ export class SegmentRewrite {
         }
         const result = await this.#fetch(this.#offset, endOffset, this.#endOffset, hole)
         if (result.records !== undefined) {
+          this.copiesTransactions ||= intactBatches(result.records).some((batch) =>
+            isTransactionalAt(batch, 0),
+          )
           await this.#write(result.records)
           this.#offset = result.nextOffset
         } else if (!stretch.isHole) await this.#keep(stretch, 1)

@@ -105,7 +105,7 @@ export class LogState {
   readonly rewrites: Readonly<Rewrites> = new Rewrites()
   /** Replaced by `PartitionLog.updateConfig`. */
   config: LogConfig
-  /** The offsets of the `.stale` files, in ascending order. See stale-markers.ts. */
+  /** The offsets of the `.stale` files, in ascending order. See recovery/stale-state.ts. */
   staleOffsets = NO_OFFSETS
   /** Orders the writes of the leader epoch checkpoint, while there are any. */
   #epochSaves: SharedWork | undefined = undefined
@@ -282,6 +282,14 @@ export class LogState {
   /** Whether compaction can explain a missing offset. */
   get mayHaveGaps(): boolean {
     return this.config.isCompacted || this.#wasCompacted || this.tombstones.from > 0
+  }
+
+  /** The first stale offset whose hole is gone, so that opening the log would correct the state. */
+  get derivableFrom(): number | undefined {
+    return this.staleOffsets.find((offset) => {
+      const segment = this.segmentAt(Math.max(offset, this.offsets.start))
+      return !this.integrity.damagedSegments.includes(segment)
+    })
   }
 
   /** The log is new and empty, so nothing is lost if its directory does not survive a crash. */

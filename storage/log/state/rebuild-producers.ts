@@ -1,23 +1,25 @@
-/** Rebuilds the producer state and its snapshots from the records, skipping corrupt batches. */
+/** Derives producer state from the records. A replay across a hole marks the log as stale. */
 import { assert } from '../../../base/assert.ts'
 import { allOf } from '../concurrency.ts'
 import { Producers, replayBatch } from '../producers/producer-state.ts'
+import type { AbortedEntry } from '../producers/transaction-index.ts'
+import type { CorruptRange } from '../segment/corrupt-ranges.ts'
 import { scanIntact, type VisitBatch } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogState } from './log-state.ts'
 import {
   loadSnapshot,
+  markStale,
   snapshotOf,
   snapshotOffsets,
   snapshotPath,
   syncFile,
 } from './segment-files.ts'
-import { markStale } from './stale-markers.ts'
 
 const FIRST_BATCH = { outcome: 'batch', position: 0 } as const
 
 /** Visits the intact batches from `position` on. Returns false if some below `upTo` are lost. */
-export async function scanForReplay(
+async function scanForReplay(
   segment: Segment,
   { position, upTo }: { readonly position: number; readonly upTo: number },
   visit: VisitBatch,
@@ -66,7 +68,7 @@ export async function producersAt(
     })
     if (outcome === 'damaged' || !isWhole) {
       await markStale(state, segment.baseOffset)
-      // This starts a repair, which also rebuilds the state if the segment is being deleted.
+      // This starts a repair, which reopens the log even if the segment is being deleted.
       if (!state.integrity.damagedSegments.includes(segment)) state.integrity.suspect(segment)
     }
     await state.inSlices(producers.expire(state.shared.producersExpiredToMs()))
@@ -74,6 +76,47 @@ export async function producersAt(
   const isBeforeLog = state.first.baseOffset > offset
   assert(from <= offset || isBeforeLog, 'the snapshot is not newer than the requested offset')
   return producers
+}
+
+interface Replayed {
+  /** The state at the end of the segment. */
+  readonly producers: Producers
+  readonly aborted: AbortedEntry[]
+  /**
+   * For each hole that starts while a transaction is open: the offsets from the start of the oldest
+   * open transaction to the hole.
+   */
+  readonly undecided: CorruptRange[]
+  readonly isWhole: boolean
+}
+
+/** Replays the intact batches of a segment. Rejects with StorageError. */
+export async function replayTransactions(
+  state: LogState,
+  segment: Segment,
+  holes: readonly CorruptRange[],
+  before?: Producers,
+): Promise<Replayed> {
+  const producers = before ?? (await producersAt(state, segment.baseOffset))
+  const seenMs = segment.modifiedMs()
+  const aborted: AbortedEntry[] = []
+  const undecided: CorruptRange[] = []
+  let passed = 0
+  const passHoles = (offset: number) => {
+    for (; passed < holes.length && holes[passed]!.toOffset <= offset; passed++) {
+      const fromOffset = producers.firstOpenOffset
+      const toOffset = holes[passed]!.fromOffset
+      if (fromOffset !== undefined) undecided.push({ fromOffset, toOffset })
+    }
+  }
+  const range = { position: 0, upTo: state.offsets.accepted }
+  const isWhole = await scanForReplay(segment, range, (buffer, at, end, _from, baseOffset) => {
+    passHoles(baseOffset)
+    const entry = replayBatch(producers, buffer, at, end, baseOffset, seenMs)
+    if (entry !== undefined) aborted.push(entry)
+  })
+  passHoles(Number.MAX_SAFE_INTEGER)
+  return { producers, aborted, undecided, isWhole }
 }
 
 /**

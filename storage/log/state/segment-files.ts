@@ -215,3 +215,31 @@ export async function markTruncation(state: LogState, bytes: number): Promise<vo
     sayFull(state, error)
   }
 }
+
+const stalePath = ({ directory }: LogState, offset: number): string =>
+  `${directory}/${segmentName(offset)}.stale`
+
+/**
+ * Records that the producer state and the transaction indexes from `offset` on may not match the
+ * records. Does nothing unless the log is a replica. Rejects with StorageError.
+ */
+export async function markStale(state: LogState, offset: number): Promise<void> {
+  if (state.shared.checkpoints === undefined || state.staleOffsets.includes(offset)) return
+  await saveStaleFiles(state, [offset]).catch((error: unknown) => {
+    if (!isFull(error)) throw error // The log must open on a full disk too.
+  })
+  state.staleOffsets = [...new Set([...state.staleOffsets, offset])].sort((a, b) => a - b)
+}
+
+export async function saveStaleFiles(state: LogState, offsets = state.staleOffsets): Promise<void> {
+  for (const offset of offsets) state.deps.disk.open(stalePath(state, offset), 'write').close()
+  await state.names.sync()
+}
+
+/** Removes the `.stale` files in [from, to). Rejects with StorageError. */
+export async function unmarkStale(state: LogState, from: number, to = Infinity): Promise<void> {
+  for (const offset of state.staleOffsets.filter((one) => one >= from && one < to)) {
+    await removeIfThere(state, stalePath(state, offset))
+    state.staleOffsets = state.staleOffsets.filter((one) => one !== offset)
+  }
+}

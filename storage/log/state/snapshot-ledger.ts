@@ -28,10 +28,11 @@ export class SnapshotLedger {
   }
 
   /** A `kept` snapshot stays as long as its segment. Any other is deleted once it is superseded. */
-  onSaved(offset: number, kind: 'kept' | 'checkpoint' | 'repair'): void {
+  onSaved(offset: number, kind: 'kept' | 'checkpoint'): void {
     this.newestOffset = offset
-    if (kind === 'checkpoint') this.#unsavedExpirations = 0
-    if (kind !== 'kept' && !this.#loose.includes(offset)) this.#loose.push(offset)
+    if (kind === 'kept') return
+    this.#unsavedExpirations = 0
+    if (!this.#loose.includes(offset)) this.#loose.push(offset)
   }
 
   /** Removes and returns the snapshots older than the one that crash recovery would use. */

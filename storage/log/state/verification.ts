@@ -9,7 +9,7 @@ import { resync } from '../segment/resync.ts'
 import { scanSegment } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogState } from './log-state.ts'
-import { replayTransactions } from './transaction-state.ts'
+import { replayTransactions } from './rebuild-producers.ts'
 
 /** Intact data is split into stretches of about this size, which a repair replaces one by one. */
 const STRETCH_BYTES = 16_384

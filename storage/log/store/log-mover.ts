@@ -83,6 +83,19 @@ export class LogMover {
     }
   }
 
+  /** Closes a log, which nothing may use any more, and opens it again in its place. */
+  async reopen(log: PartitionLog, highWatermark: number): Promise<void> {
+    const source = this.#parentOf(log.directory)
+    try {
+      await this.#close(log, source)
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      return this.#deps.opener.fail(listedIn(source, log), error)
+    }
+    this.#copyOffsets(log, source, source, highWatermark)
+    await this.#deps.opener.reopen(listedIn(source, log))
+  }
+
   async #close(log: PartitionLog, source: LogDirectory): Promise<void> {
     await this.#deps.withdraw(log)
     try {

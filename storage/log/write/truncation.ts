@@ -20,6 +20,7 @@ import {
   snapshotOffsets,
   snapshotPath,
   trimIndexes,
+  unmarkStale,
 } from '../state/segment-files.ts'
 
 /** Assumed maximum size of a misdirected write: one block, or the few a device writes together. */
@@ -167,6 +168,7 @@ async function settle(state: LogState, endOffset: number): Promise<void> {
   state.offsets.finishTruncation()
   state.epochs.truncateFromEnd(endOffset)
   await state.retries.run(() => replaceEpochs(state))
+  await state.retries.run(() => unmarkStale(state, endOffset))
   await state.retries.run(() => rebuildProducers(state))
 }
 

@@ -4,48 +4,68 @@ import { CorruptionError } from '../../../base/errors.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import {
+  baseOffsetAt,
   isControlAt,
   isTransactionalAt,
   LEADER_EPOCH_AT,
   MAGIC_AT,
   producerIdAt,
+  recordCountAt,
 } from '../../../base/wire/batch/batch-layout.ts'
+import { encodeBatch } from '../../../base/wire/batch/records.ts'
+import { Cleaner } from '../compaction/cleaner.ts'
 import { encodeMarker } from '../producers/transaction-index.ts'
-import type { Donor } from '../repair/donors.ts'
-import { DIRECTORY, LogFixture, pathOf } from '../write/testing/log-fixture.ts'
+import { DIRECTORY, LogFixture } from '../write/testing/log-fixture.ts'
+import { type Donor, intactBatches } from './donors.ts'
+import type { RepairResult } from './log-repair.ts'
 
 /** A segment holds about five batches. */
 const CONFIG = { segmentBytes: 400, indexIntervalBytes: 100 }
 /** Seeds that reach a rare case. */
-const KEPT_SEEDS = [406, 443, 700, 1459, 5191, 1542412899, 1542420900]
+const KEPT_SEEDS = [406, 443, 700, 1459, 5191, 1542412899, 1542420900, 810001054, 810001785]
 const NO_RECORDS = Buffer.alloc(0)
 const IDEMPOTENT_IDS = [1, 2]
 const TRANSACTIONAL_IDS = [3, 4, 5]
 
-/** A leader that stays intact, and a follower that is damaged. Each batch takes one offset. */
+/** The batches of a log that are intact, by offset. */
+function storedBatches(fixture: LogFixture): Map<number, Buffer> {
+  const files = fixture.files(/\.log$/).map((name) => fixture.disk.peek(`${DIRECTORY}/${name}`))
+  return new Map(files.flatMap(intactBatches).map((batch) => [baseOffsetAt(batch, 0), batch]))
+}
+
+/**
+ * A leader that stays intact and is never compacted, and a follower that is damaged. In a compacted
+ * log, the donor is a third replica, and the two are compacted independently. Each batch takes one
+ * offset.
+ */
 class Replicas {
   readonly steps: string[] = []
   readonly #leader: LogFixture
   readonly #follower: LogFixture
+  readonly #donor: LogFixture
   readonly #random: SimRandom
   readonly #batches: Buffer[] = []
   readonly #sequences = new Map<number, number>()
+  #compactedTo = 0
+  #compactions = 0
 
-  constructor(leader: LogFixture, follower: LogFixture, random: SimRandom) {
-    this.#leader = leader
-    this.#follower = follower
+  constructor([leader, follower, donor]: LogFixture[], random: SimRandom) {
+    this.#leader = leader!
+    this.#follower = follower!
+    this.#donor = donor ?? leader!
     this.#random = random
   }
 
   async write(count: number): Promise<void> {
+    const intact = new Set([this.#leader, this.#donor])
     for (let i = 0; i < count; i++) {
       const batch = this.#nextBatch()
       batch.writeBigInt64BE(BigInt(this.#batches.length))
       batch.writeInt32BE(0, LEADER_EPOCH_AT)
       this.#batches.push(batch)
-      this.#leader.log.appendAsFollower(batch, 0, batch.length)
+      for (const { log } of intact) log.appendAsFollower(batch, 0, batch.length)
     }
-    await this.#leader.commit()
+    for (const one of intact) await one.commit()
     await this.#catchUp()
   }
 
@@ -60,7 +80,45 @@ class Replicas {
     const baseSequence = this.#sequences.get(producerId) ?? 0
     this.#sequences.set(producerId, baseSequence + 1)
     const isTransactional = TRANSACTIONAL_IDS.includes(producerId)
-    return leader.batch('v', { ...producer, baseSequence, isTransactional })
+    // Compaction keeps the committed records at odd offsets, whose keys are unique.
+    const offset = this.#batches.length
+    const key = Buffer.from([offset % 2 === 0 ? 0 : offset])
+    const record = { timestampMs: leader.nowMs, key, value: Buffer.from('v') }
+    return encodeBatch([record], { ...producer, baseSequence, isTransactional })
+  }
+
+  /** Each pass is a day later than the one before, so that markers are removed too. */
+  async compact(): Promise<void> {
+    const fixture = this.#random.pick([this.#follower, this.#follower, this.#donor])
+    const { log } = fixture
+    if (log.repair.isNeeded) return
+    await fixture.checkpoint()
+    const isFollower = fixture === this.#follower
+    if (isFollower) this.#compactedTo = log.logEndOffset
+    this.steps.push(`compact the ${isFollower ? 'follower' : 'donor'}`)
+    const checkpoint = { firstDirtyOffset: () => undefined, setFirstDirtyOffset: () => {} }
+    const cleaner = new Cleaner({ clock: fixture.host.world.clock, checkpoint })
+    const nowMs = fixture.nowMs + ++this.#compactions * (log.config.deleteRetentionMs + 1)
+    await fixture.done(cleaner.clean(log, nowMs)).catch((error: unknown) => {
+      if (!(error instanceof CorruptionError)) throw error
+    })
+  }
+
+  /** Like a replica, reopens the log once its stale state can be derived again. */
+  async #reopen(): Promise<void> {
+    const follower = this.#follower
+    if (!follower.log.repair.needsReopen) return
+    await this.#close()
+    this.steps.push('reopen')
+    await follower.restart()
+    this.#checkMarkers()
+  }
+
+  async #close(): Promise<void> {
+    const follower = this.#follower
+    await follower.done(follower.log.upkeep.saveLogStart())
+    await follower.done(follower.log.close())
+    follower.recoveryPoint = follower.log.logEndOffset
   }
 
   async #catchUp(): Promise<void> {
@@ -86,11 +144,7 @@ class Replicas {
   async restart(faults: number): Promise<void> {
     const follower = this.#follower
     const isClean = this.#random.chance(0.5)
-    if (isClean) {
-      await follower.done(follower.log.upkeep.saveLogStart())
-      await follower.done(follower.log.close())
-      follower.recoveryPoint = follower.log.logEndOffset
-    }
+    if (isClean) await this.#close()
     this.steps.push(isClean ? 'stop' : 'kill')
     for (let i = 0; i < faults; i++) this.#damage()
     await follower.restart(isClean && follower.recoveryPoint !== undefined)
@@ -134,10 +188,10 @@ class Replicas {
     const { log } = this.#follower
     const wanted = Math.max(log.logStartOffset, log.logEndOffset - this.#random.between(1, 8))
     const offset = Math.max(log.logStartOffset, log.repair.trustedEnd(wanted))
-    if (offset === log.logEndOffset) return
+    if (offset === log.logEndOffset || offset < this.#compactedTo) return
     this.steps.push(`truncate to ${offset}`)
     await this.#follower.done(log.truncateTo(offset))
-    this.#checkMarkers()
+    await this.#reopen()
     await this.#catchUp()
   }
 
@@ -151,13 +205,15 @@ class Replicas {
   }
 
   /** The donor lacks the offsets that `lacks` selects. */
-  #repair(lacks: (offset: number) => boolean): Promise<unknown> {
+  #repair(lacks: (offset: number) => boolean): Promise<RepairResult> {
+    const stored = storedBatches(this.#donor)
+    const tombstonesFrom = this.#donor.log.tombstones.from
     const read: Donor['read'] = async (offset) => {
-      const copy = { nextOffset: offset + 1, epoch: 0, tombstonesFrom: 0 }
+      const copy = { nextOffset: offset + 1, epoch: 0, tombstonesFrom }
       if (offset >= this.#batches.length)
         return { ...copy, state: 'ABSENT', records: NO_RECORDS, nextOffset: -1 }
       if (lacks(offset)) return { ...copy, state: 'CORRUPT', records: NO_RECORDS }
-      return { ...copy, state: 'INTACT', records: this.#batches[offset]! }
+      return { ...copy, state: 'INTACT', records: stored.get(offset) ?? NO_RECORDS }
     }
     const donors = [{ nodeId: 1, isReplica: true, isLeader: true, read }]
     return this.#follower.log.repair.run({ donors, skippable: [] })
@@ -174,6 +230,7 @@ class Replicas {
     this.steps.push(`repair all but ${from}-${to - 1}`)
     if (this.#random.chance(0.5)) this.#scrub()
     await this.#follower.done(this.#repair((offset) => offset >= from && offset < to))
+    await this.#reopen()
   }
 
   async killDuringRepair(): Promise<void> {
@@ -190,16 +247,31 @@ class Replicas {
 
   async repairAll(): Promise<void> {
     const follower = this.#follower
-    for (let i = 0; i < 3; i++) {
+    for (let i = 0; i < 3 || follower.log.repair.isNeeded; i++) {
+      assert.ok(i < 10, 'the repair ends')
       this.#scrub()
-      await follower.done(this.#repair(() => false))
+      const { incompatibleFrom } = await follower.done(this.#repair(() => false))
+      if (incompatibleFrom !== undefined) await this.#refetch()
+      await this.#reopen()
       await this.checkpoint()
     }
-    assert.deepEqual(follower.log.integrity.holes, [])
-    const paths = follower.files(/\.log$/).map((name) => `${DIRECTORY}/${name}`)
-    const stored = Buffer.concat(paths.sort().map((path) => follower.disk.peek(path)))
-    const expected = Buffer.concat(this.#batches.slice(follower.log.logStartOffset))
-    assert.ok(stored.subarray(stored.length - expected.length).equals(expected), 'all is restored')
+    const stored = storedBatches(follower)
+    const { logStartOffset, config } = follower.log
+    for (let offset = logStartOffset; offset < this.#batches.length; offset++) {
+      const batch = this.#batches[offset]!
+      const isLive = offset % 2 === 1 && this.#verdict(this.#leader, offset) !== 'aborted'
+      if (config.isCompacted && (!isLive || isControlAt(batch, 0))) continue
+      assert.deepEqual(stored.get(offset), batch, `the batch at ${offset} is restored`)
+    }
+  }
+
+  /** A replica does this if the donor was compacted too differently. */
+  async #refetch(): Promise<void> {
+    const { log } = this.#follower
+    assert.ok(log.config.isCompacted, 'only compaction makes a copy unusable')
+    this.steps.push('refetch')
+    await this.#follower.done(log.truncateFullyAndStartAt(0))
+    await this.#catchUp()
   }
 
   /** Checks what a consumer would get from one lost record, at every moment of its repair. */
@@ -216,9 +288,18 @@ class Replicas {
     while (!isDone) {
       await world.runFor(1)
       const isServed = !log.integrity.needsRepair && offset < log.lastStableOffset(log.logEndOffset)
-      const verdict = isServed ? this.#verdict(this.#follower, offset) : undefined
+      const isStored = isServed && this.#storedOffsets().includes(offset)
+      const verdict = isStored ? this.#verdict(this.#follower, offset) : undefined
       if (verdict !== undefined) assert.equal(verdict, this.#verdict(this.#leader, offset))
     }
+  }
+
+  /** The offsets of the follower's records, from its log start offset on. */
+  #storedOffsets(): number[] {
+    const { logStartOffset } = this.#follower.log
+    return [...storedBatches(this.#follower)]
+      .filter(([offset, batch]) => offset >= logStartOffset && recordCountAt(batch, 0) > 0)
+      .map(([offset]) => offset)
   }
 
   /** What a read_committed consumer learns about a record. Undefined if it has to retry. */
@@ -240,11 +321,14 @@ class Replicas {
   /** Compares the replicas from the follower's log start offset on. */
   async compare(): Promise<void> {
     const [follower, leader] = [this.#follower, this.#leader]
-    const { logStartOffset: start, logEndOffset: end } = follower.log
-    for (let offset = start; offset < end; offset++) {
+    if (follower.log.repair.isNeeded) await this.repairAll()
+    const start = follower.log.logStartOffset
+    for (const offset of this.#storedOffsets()) {
       // Reading a damaged transaction index fails, and starts its rebuild.
-      for (let i = 0; i < 10 && this.#verdict(follower, offset) === undefined; i++)
+      for (let i = 0; i < 10 && this.#verdict(follower, offset) === undefined; i++) {
         await follower.world.runFor(100)
+        if (follower.log.repair.isNeeded) await this.repairAll()
+      }
       const verdicts = [follower, leader].map((one) => this.#verdict(one, offset))
       assert.equal(verdicts[0], verdicts[1], `the record at ${offset}`)
     }
@@ -260,10 +344,12 @@ class Replicas {
   }
 }
 
-async function play(seed: number): Promise<void> {
+async function play(seed: number, isCompacted: boolean): Promise<void> {
   const random = new SimRandom(`transaction-state/${seed}`)
-  const [leader, follower] = [await LogFixture.of('', CONFIG), await LogFixture.of('', CONFIG)]
-  const replicas = new Replicas(leader, follower, random)
+  const logs: LogFixture[] = []
+  for (const one of isCompacted ? [false, true, true] : [false, false])
+    logs.push(await LogFixture.of('', { ...CONFIG, isCompacted: one }))
+  const replicas = new Replicas(logs, random)
   const steps = [
     () => replicas.write(random.between(1, 8)),
     () => replicas.write(random.between(1, 8)),
@@ -275,10 +361,12 @@ async function play(seed: number): Promise<void> {
     () => replicas.deleteRecords(),
     () => replicas.repairInPart(),
     () => replicas.killDuringRepair(),
+    ...(isCompacted ? [() => replicas.compact(), () => replicas.compact()] : []),
   ]
   try {
     await replicas.write(random.between(10, 30))
     await replicas.checkpoint()
+    for (let i = isCompacted ? random.below(4) : 0; i > 0; i--) await replicas.compact()
     for (let i = random.between(1, 8); i > 0; i--) await random.pick(steps)()
     if (random.chance(0.5)) await replicas.killDuringRepair()
     else await replicas.readDuringRepair()
@@ -292,25 +380,13 @@ async function play(seed: number): Promise<void> {
   }
 }
 
-describe('storage/log/state/transaction-state', () => {
-  it('restores the producers and aborted transactions of a repaired log', async function () {
-    this.timeout(shortOrLong(20_000, 600_000))
-    for (const seed of [...KEPT_SEEDS, ...seeds(shortOrLong(60, 5000))]) await play(seed)
-  })
-
-  it('rebuilds producer state that an earlier release has derived across a hole', async () => {
-    const [leader, follower] = [await LogFixture.of('', CONFIG), await LogFixture.of('', CONFIG)]
-    const replicas = new Replicas(leader, follower, new SimRandom(1))
-    await replicas.write(20)
-    await replicas.checkpoint()
-    follower.disk.shorten(pathOf(15), 0)
-    await follower.restart()
-    await replicas.write(1)
-    await follower.done(follower.log.close())
-    assert.ok(follower.disk.exists(pathOf(15, '.stale')))
-    follower.disk.replace(pathOf(15, '.stale'), undefined)
-    await follower.restart(true)
-    await replicas.repairAll()
-    await replicas.compare()
-  })
+describe('storage/log/repair/repaired-state', () => {
+  for (const isCompacted of [false, true]) {
+    const log = isCompacted ? 'compacted log' : 'log'
+    it(`restores the producers and aborted transactions of a repaired ${log}`, async function () {
+      this.timeout(shortOrLong(60_000, 600_000))
+      for (const seed of [...KEPT_SEEDS, ...seeds(shortOrLong(40, 2500))])
+        await play(seed, isCompacted)
+    })
+  }
 })
