@@ -61,8 +61,7 @@ function withHeap(options: ServerOptions, heapMb: number): ServerOptions {
   }
   const flags = `--max-old-space-size=${heapMb} --max-semi-space-size=16`
   // The churn runs many times faster than in real life, so the time for retries is shortened too.
-  const retries = options.program === undefined && { 'producer.id.expiration.min.ms': '30000' }
-  const properties = { ...options.properties, ...retries }
+  const properties = { ...options.properties, 'producer.id.expiration.min.ms': '30000' }
   return { ...options, properties, environment: { NODE_OPTIONS: flags } }
 }
 
