@@ -4,8 +4,8 @@
  *
  * Invariants: batches are processed once each and in log order, because removing a marker depends
  * on what was read of its transaction. A batch keeps its base offset, last offset, leader epoch,
- * producer and type, so the offsets and epochs derived from the log do not change. The log yields a
- * producer's true sequence or none: either its last batch stays, or no batch keeps its sequence.
+ * producer and type, and its sequence unless it becomes empty. The log therefore yields the same
+ * offsets and epochs as before, and each producer's true sequence or none (decision 51).
  */
 
 import { assert } from '../../../base/assert.ts'
@@ -35,6 +35,7 @@ import {
   MAX_TIMESTAMP_AT,
   maxTimestampAt,
   NO_TIMESTAMP,
+  PRODUCER_EPOCH_AT,
   producerEpochAt,
   producerIdAt,
   RECORD_COUNT_AT,
@@ -56,6 +57,8 @@ import type { KeyMap } from './key-map.ts'
 
 /** Number of records between checks of the time slice. */
 const RECORDS_PER_SLICE_CHECK = 64
+/** Limits the memory of a pass to about 10 MB. */
+const RETAINED_PRODUCERS_MAX = 500_000
 
 export interface CleaningTally {
   readBytes: number
@@ -96,6 +99,8 @@ export class BatchCleaner {
   deletionsGoneTo = 0
   readonly #options: BatchCleanerOptions
   readonly #cursor = new RecordCursor()
+  /** The unknown producers whose latest batch so far has been retained with its sequence. */
+  readonly #retained = new Set<number>()
 
   constructor(options: BatchCleanerOptions) {
     this.#options = options
@@ -121,13 +126,7 @@ export class BatchCleaner {
   }
 
   /** Writes the retained records of the batch to `sink`. */
-  cleanBatch(source: Buffer, position: number, sink: BatchSink): Promise<void> {
-    if (this.#options.keepsSequences || !this.#isOfForgottenProducer(source, position))
-      return this.#clean(source, position, sink)
-    return this.#clean(withoutSequence(source, position), 0, sink)
-  }
-
-  async #clean(source: Buffer, position: number, sink: BatchSink): Promise<void> {
+  async cleanBatch(source: Buffer, position: number, sink: BatchSink): Promise<void> {
     const end = position + batchSizeAt(source, position)
     const isDiscarded = this.#isDiscarded(source, position, (range) =>
       sink.cleaned.appendAborted(range),
@@ -165,6 +164,7 @@ export class BatchCleaner {
       this.#drop(source, position, count, sink)
       return
     }
+    this.#noteRetained(source, position)
     const isFirstSight = horizon === undefined && (isControl ? isDiscarded : hasTombstone)
     this.#options.tally.keptRecords += keptCount
     this.#options.tally.droppedRecords += count - keptCount
@@ -237,12 +237,21 @@ export class BatchCleaner {
     this.deletionsGoneTo = Math.max(this.deletionsGoneTo, offset + 1)
   }
 
-  /** Drops a batch. An empty one remains if it ends the log or has a producer's last sequence. */
+  /** Drops a batch. An empty one remains if it ends the log, or if a producer's state needs it. */
   #drop(source: Buffer, position: number, count: number, sink: BatchSink): void {
     this.#options.tally.droppedRecords += count
     const isLastOfLog = lastOffsetAt(source, position) + 1 === this.logEndOffset
-    if (!isLastOfLog && !this.#mayBeLastOfProducer(source, position)) return
-    const batch = emptyBatch(source, position)
+    const mayBeLast = this.#options.keepsSequences && this.#isOfUnknownProducer(source, position)
+    let batch: Buffer
+    if (isLastOfLog || mayBeLast || this.#isLastOfProducer(source, position)) {
+      this.#noteRetained(source, position)
+      batch = emptyBatch(source, position)
+    } else if (
+      !isControlAt(source, position) &&
+      this.#retained.delete(producerIdAt(source, position))
+    ) {
+      batch = withoutSequence(source, position)
+    } else return
     assert(
       lastOffsetAt(batch, 0) === lastOffsetAt(source, position),
       'compaction preserves the last offset',
@@ -250,16 +259,21 @@ export class BatchCleaner {
     sink.write(batch, 0, batch.length)
   }
 
+  #noteRetained(source: Buffer, position: number): void {
+    if (!this.#isOfUnknownProducer(source, position)) return
+    if (this.#retained.size >= RETAINED_PRODUCERS_MAX) this.#retained.clear()
+    this.#retained.add(producerIdAt(source, position))
+  }
+
   /** Whether the batch has a sequence, and the log no longer knows which is its producer's last. */
-  #isOfForgottenProducer(source: Buffer, position: number): boolean {
+  #isOfUnknownProducer(source: Buffer, position: number): boolean {
     const producerId = producerIdAt(source, position)
     if (producerId < 0 || baseSequenceAt(source, position) < 0) return false
     return this.lastOfProducers.get(producerId)?.isSequenceUnknown ?? true
   }
 
-  /** Whether a producer's state can depend on this batch: its last data batch or marker. */
-  #mayBeLastOfProducer(source: Buffer, position: number): boolean {
-    if (this.#isOfForgottenProducer(source, position)) return true
+  /** Whether an active producer's state depends on this batch: its last data batch or marker. */
+  #isLastOfProducer(source: Buffer, position: number): boolean {
     const producerId = producerIdAt(source, position)
     const last = producerId < 0 ? undefined : this.lastOfProducers.get(producerId)
     if (last === undefined) return false
@@ -268,9 +282,12 @@ export class BatchCleaner {
   }
 }
 
+/** Returns an empty batch that makes a replay forget the sequence of its producer. */
 function withoutSequence(source: Buffer, position: number): Buffer {
-  const batch = Buffer.from(source.subarray(position, position + batchSizeAt(source, position)))
+  const batch = emptyBatch(source, position)
   writeInt32(batch, BASE_SEQUENCE_AT, -1)
+  // Release 0.6.0 would otherwise expect sequence 0 next.
+  if (!isTransactionalAt(batch, 0)) writeInt16(batch, PRODUCER_EPOCH_AT, -1)
   sealBatch(batch, 0, batch.length)
   return batch
 }

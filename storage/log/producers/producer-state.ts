@@ -265,7 +265,7 @@ export class Producers {
     assert(batch.producerId >= 0 && lastOffset >= firstOffset)
     const producer = this.#enter(batch.producerId, batch.producerEpoch, nowMs)
     const { batches } = producer
-    // Compaction removes the sequence from the batches of a producer that it no longer knows.
+    // Compaction leaves a batch without a sequence where it may have removed a producer's last one.
     producer.isSequenceUnknown = batch.baseSequence < 0
     if (producer.isSequenceUnknown) batches.length = 0
     else {

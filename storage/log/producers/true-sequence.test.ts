@@ -5,6 +5,13 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
+import {
+  baseSequenceAt,
+  batchSizeAt,
+  isControlAt,
+  producerIdAt,
+  recordCountAt,
+} from '../../../base/wire/batch/batch-layout.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { NONE } from '../../../base/wire/errors.ts'
 import { Cleaner } from '../compaction/cleaner.ts'
@@ -161,7 +168,13 @@ class History {
     const buffer = Buffer.alloc(65_536)
     for (let offset = log.logEndOffset; offset < logEndOffset; offset = plan.nextOffset) {
       reader.locate(offset, logEndOffset, plan)
-      log.appendAsFollower(buffer, 0, reader.copy(plan, logEndOffset, buffer, 0, buffer.length))
+      const end = reader.copy(plan, logEndOffset, buffer, 0, buffer.length)
+      log.appendAsFollower(buffer, 0, end)
+      // Mirrors compare the sequences of batches that have records.
+      for (let at = 0; at < end; at += batchSizeAt(buffer, at)) {
+        const isData = producerIdAt(buffer, at) >= 0 && !isControlAt(buffer, at)
+        assert.ok(!isData || recordCountAt(buffer, at) === 0 || baseSequenceAt(buffer, at) >= 0)
+      }
     }
     await this.#follower.commit()
   }
