@@ -13,7 +13,7 @@ const IDLE_MS = 16_000
 function setUp(...counts: number[]) {
   const scheduler = new Scheduler()
   const clock = new SimClock(scheduler)
-  const partitions = counts.map((count) => {
+  const partitions = counts.map((count, index) => {
     const producers = new Producers()
     for (let id = 0; id < count; id++) {
       const batch = { producerId: id, producerEpoch: 0, baseSequence: 0, lastOffsetDelta: 0 }
@@ -23,7 +23,15 @@ function setUp(...counts: number[]) {
     const expireProducers = async (toMs: number) => finish(producers.expire(toMs))
     const log = { producers, logEndOffset: count, upkeep: { expireProducers } }
     const lease = { isLongExpired: false }
-    return { log, highWatermark: count, leaderId: 1, isr: [1, 2], minIsr: 2, lease }
+    return {
+      topic: `t${index}`,
+      log,
+      highWatermark: count,
+      leaderId: 1,
+      isr: [1, 2],
+      minIsr: 2,
+      lease,
+    }
   })
   const idle = new IdleProducers({ clock })
   return {
@@ -82,6 +90,14 @@ describe('idle producers', () => {
     partitions[0]!.isr = [1]
     await runFor(3 * IDLE_MS, sizeBytes() / 2)
     assert.deepEqual(sizes(), [30_000, 3000])
+  })
+
+  it('are kept in a small topic, even if the large one has fewer in each partition', async () => {
+    const { partitions, runFor, sizes, sizeBytes } = setUp(3000, ...Array(50).fill(1000))
+    for (const partition of partitions.slice(1)) partition.topic = 'careless'
+    await runFor(2 * IDLE_MS, sizeBytes() / 2)
+    const [fleet, ...careless] = sizes()
+    assert.ok(fleet === 3000 && careless.every((size) => size < 500), `${sizes()}`)
   })
 
   it('are kept if they are few', async () => {

@@ -1,4 +1,5 @@
 /** Forgets idle producers as a last resort, in the partitions that have the most (decision 47). */
+import { groupBy } from '../../base/group-by.ts'
 import { Slices } from '../../base/slices.ts'
 import type { World } from '../../base/world.ts'
 import type { Partition } from '../../replication/partition.ts'
@@ -32,7 +33,7 @@ class IdleTime {
   }
 }
 
-/** Returns how many producers each partition may keep, if the largest give up `excess` in all. */
+/** Returns the limit to which the largest counts must shrink to give up `excess` in all. */
 export function keptCount(counts: readonly number[], excess: number): number {
   const descending = counts.toSorted((a, b) => b - a)
   let left = -excess
@@ -41,6 +42,19 @@ export function keptCount(counts: readonly number[], excess: number): number {
     if (left / (index + 1) >= (descending[index + 1] ?? 0)) return left / (index + 1)
   }
   return 0
+}
+
+/** The topics with the most producers give way, and within each the partitions with the most. */
+function keptByTopic(partitions: readonly Partition[], excessShare: number): Map<string, number> {
+  const topics = Array.from(
+    groupBy(partitions, ({ topic }) => topic),
+    ([topic, ofTopic]) => {
+      return { topic, counts: ofTopic.map(({ log }) => log.producers.size) }
+    },
+  )
+  const totals = topics.map(({ counts }) => sum(counts))
+  const kept = keptCount(totals, excessShare * sum(totals))
+  return new Map(topics.map(({ topic, counts }) => [topic, keptCount(counts, sum(counts) - kept)]))
 }
 
 export class IdleProducers {
@@ -69,12 +83,15 @@ export class IdleProducers {
     if (this.#isRunning || excessShare() <= 0) return
     this.#isRunning = true
     await new Slices(clock).each(all, (producers) => producers.pack())
-    const counts = all.map(({ size }) => size)
-    const kept = Math.max(few, keptCount(counts, excessShare() * sum(counts)))
-    for (const [{ log }, { idleToMs }] of this.#times) {
+    const kept = keptByTopic(partitions, excessShare())
+    for (const [{ topic, log }, { idleToMs }] of this.#times) {
       // The clock may have been set back since the step ended.
       const lastMs = Math.min(idleToMs, clock.nowMs() - idleMs)
-      for (let step = STEPS; step > 0 && log.producers.size > kept; step--) {
+      for (
+        let step = STEPS;
+        step > 0 && log.producers.size > Math.max(few, kept.get(topic)!);
+        step--
+      ) {
         const { idleSinceMs } = log.producers
         if (idleSinceMs > lastMs) break
         const count = await log.upkeep.expireProducers(idleSinceMs + (lastMs - idleSinceMs) / step)

@@ -55,7 +55,7 @@ export function* clientStateNearLimit(
   if (isHeapFull)
     sentences.push('The heap is nearly full in spite of these estimates, so new state is rejected.')
   if (isForgetting)
-    sentences.push('The partitions with the most producers have begun to forget idle ones.')
+    sentences.push('The topics with the most producers have begun to forget idle ones.')
   if (mayPostponeRolls)
     sentences.push(
       `Segments take ${bytesText(bytesByKind.segments)}, so the partitions with the most ` +
