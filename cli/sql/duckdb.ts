@@ -78,6 +78,8 @@ export class Database {
   /** Each call starts with an empty database. */
   async withConnection<T>(work: (connection: DuckDb.DuckDBConnection) => Promise<T>): Promise<T> {
     const instance = await this.#duckDb.DuckDBInstance.create(':memory:', {
+      // DuckDB 2.0 can deadlock if it is interrupted while such a thread opens a Parquet file.
+      async_threads: '0',
       autoinstall_known_extensions: 'false',
       autoload_known_extensions: 'false',
       memory_limit: `${MEMORY_LIMIT_MB}MB`,

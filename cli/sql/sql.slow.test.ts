@@ -533,8 +533,7 @@ describe('cli/sql', () => {
     writeFileSync(join(target, 'old.csv'), 'old')
     for (const name of ['new.csv', 'new.parquet', 'old.csv']) {
       const rows = 'from range(1000000000000) r(i) where i < 200000 or hash(i) = 1'
-      // DuckDB 2.0 can deadlock if it is interrupted while another thread opens a Parquet file.
-      const copy = `set async_threads = 0; copy (${rows}) to '${join(target, name)}'`
+      const copy = `copy (${rows}) to '${join(target, name)}'`
       const { child, done } = start('sql', copy)
       try {
         await until('the file exists', () => readdirSync(target).length > 1)
