@@ -4,41 +4,41 @@ import { checkOptionNames, type OptionNames } from '../base/option-names.ts'
 
 export interface TestClusterOptions {
   /** Number of nodes, from 1 to 9. Defaults to 3. */
-  readonly nodes?: number
+  readonly nodes?: number | undefined
   /** Settings for every node, named as in a properties file. */
-  readonly settings?: Readonly<Record<string, string | number | boolean>>
+  readonly settings?: Readonly<Record<string, string | number | boolean>> | undefined
   /**
    * Seed for elections, latencies and other random choices. Defaults to 1. A cluster that reopens
    * a `directory` makes different choices each time.
    */
-  readonly seed?: number
+  readonly seed?: number | undefined
   /** Directory for the nodes' files, created if it is missing. By default, files are in memory. */
-  readonly directory?: string
+  readonly directory?: string | undefined
   /** Whether each node serves the schema registry's REST API. It excludes `users` and ACLs. */
-  readonly schemaRegistry?: boolean
+  readonly schemaRegistry?: boolean | undefined
   /**
    * Gives the cluster an object store, for tiered topics and backups. It is in memory, or below
    * `directory`. Retention is checked every second.
    */
-  readonly tiered?: boolean
+  readonly tiered?: boolean | undefined
   /** The first node's port on 127.0.0.1; each further node adds 100. Defaults to free ports. */
-  readonly port?: number
+  readonly port?: number | undefined
   /** Topics that exist when the cluster has started. Those in `directory` stay as they are. */
-  readonly topics?: readonly (string | TestTopic)[]
+  readonly topics?: readonly (string | TestTopic)[] | undefined
   /** Passwords by user name. Clients must then authenticate with SASL/PLAIN or SCRAM. */
-  readonly users?: Readonly<Record<string, string>>
+  readonly users?: Readonly<Record<string, string>> | undefined
   /** Whether Kafka clients must connect with TLS. They need to trust `cluster.ca`. */
-  readonly tls?: boolean
+  readonly tls?: boolean | undefined
 }
 
 export interface TestTopic {
   readonly name: string
   /** Defaults to the setting `num.partitions`. */
-  readonly partitions?: number
+  readonly partitions?: number | undefined
   /** Defaults to the number of nodes, up to three. */
-  readonly replicationFactor?: number
+  readonly replicationFactor?: number | undefined
   /** Topic settings, such as `{ 'cleanup.policy': 'compact' }`. */
-  readonly configs?: Readonly<Record<string, string | number | boolean>>
+  readonly configs?: Readonly<Record<string, string | number | boolean>> | undefined
 }
 
 export const NODES_DEFAULT = 3

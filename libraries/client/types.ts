@@ -6,20 +6,20 @@ import type { Topic } from './topics/topic.ts'
 
 export interface ClientOptions extends LibraryOptions {
   /** Identifies the application in quotas and logs. Default: 'odradek'. */
-  readonly clientId?: string
+  readonly clientId?: string | undefined
   /** Default: 'none'. */
-  readonly compression?: 'none' | 'gzip' | 'snappy' | 'lz4' | 'zstd'
+  readonly compression?: 'none' | 'gzip' | 'snappy' | 'lz4' | 'zstd' | undefined
   /** How long a send is retried. Default: 2 minutes. */
-  readonly deliveryTimeout?: Duration
+  readonly deliveryTimeout?: Duration | undefined
   /** `ready` waits while this many bytes are unacknowledged. Default: 32 MiB. */
-  readonly maxBufferedBytes?: number
+  readonly maxBufferedBytes?: number | undefined
   /**
    * Whose placement of keys to follow. 'java' is also that of KafkaJS 2, and 'kafkajs-legacy' that
    * of its earlier versions and its `LegacyPartitioner`. Default: 'java'.
    */
-  readonly partitioner?: 'java' | 'librdkafka' | 'kafkajs-legacy'
+  readonly partitioner?: 'java' | 'librdkafka' | 'kafkajs-legacy' | undefined
   /** The client's rack, for fetching from a follower in that rack (KIP-392). */
-  readonly rack?: string
+  readonly rack?: string | undefined
 }
 
 export interface Sender {
@@ -35,21 +35,24 @@ export interface Sender {
   ): Promise<RecordPosition[]>
 }
 
+type KeyOf<T> = T extends Topic<infer K, unknown> ? K : never
+type ValueOf<T> = T extends Topic<unknown, infer V> ? V : never
+
 export interface Client extends Sender {
   readonly admin: Admin
   /** Backpressure for a loop that does not await its sends: resolves when the buffer has space. */
   ready(): Promise<void>
   /** Joins a consumer group, and calls the handler for each record. Resolves once it has joined. */
-  consume<K, V>(
-    topics: Topic<K, V> | readonly Topic<K, V>[],
+  consume<K, V, Other extends Topic<unknown, unknown> = never>(
+    topics: Topic<K, V> | readonly (Topic<K, V> | Other)[],
     options: ConsumeOptions,
-    handler: RecordHandler<K, V>,
+    handler: RecordHandler<K | KeyOf<Other>, V | ValueOf<Other>>,
   ): Promise<Consumer>
   /** Like `consume`, but passes consecutive records of one partition together. */
-  consumeBatches<K, V>(
-    topics: Topic<K, V> | readonly Topic<K, V>[],
+  consumeBatches<K, V, Other extends Topic<unknown, unknown> = never>(
+    topics: Topic<K, V> | readonly (Topic<K, V> | Other)[],
     options: ConsumeBatchesOptions,
-    handler: BatchHandler<K, V>,
+    handler: BatchHandler<K | KeyOf<Other>, V | ValueOf<Other>>,
   ): Promise<Consumer>
   /** Reads a topic without a group, and commits nothing. */
   read<K, V>(topic: Topic<K, V>, options?: ReadOptions): AsyncGenerator<ConsumerRecord<K, V>, void>
@@ -108,37 +111,36 @@ export type Isolation = 'read_committed' | 'read_uncommitted'
 export interface ConsumeOptions {
   readonly group: string
   /** Where to start in a partition for which the group has no offset. Default: 'earliest'. */
-  readonly from?: 'earliest' | 'latest' | Date
+  readonly from?: 'earliest' | 'latest' | Date | undefined
   /** How many handlers run at a time. Records with the same key never overlap. Default: 1. */
-  readonly concurrency?: number
+  readonly concurrency?: number | undefined
   /** How often the handler is attempted, with a growing backoff. Default: 1. */
-  readonly attempts?: number
+  readonly attempts?: number | undefined
   /** The topic for records that fail. Without one, such a record stops the consumer. */
-  readonly deadLetter?: string
+  readonly deadLetter?: string | undefined
   /** An attempt that takes longer fails. Default: 5 minutes. */
-  readonly timeout?: Duration
+  readonly timeout?: Duration | undefined
   /** How long `close`, a rebalance and a timeout wait for running handlers. Default: 30 s. */
-  readonly closeTimeout?: Duration
+  readonly closeTimeout?: Duration | undefined
   /** How often the offsets of finished records are committed. Default: 1 s. */
-  readonly commitEvery?: Duration
+  readonly commitEvery?: Duration | undefined
   /** Default: 'read_committed'. */
-  readonly isolation?: Isolation
+  readonly isolation?: Isolation | undefined
   /** Default: 'consumer' (KIP-848) if the broker and the group support it, otherwise 'classic'. */
-  readonly protocol?: 'consumer' | 'classic'
+  readonly protocol?: 'consumer' | 'classic' | undefined
   /** Selects the classic protocol. Under KIP-848, the broker sets the timeout. Default: 45 s. */
-  readonly sessionTimeout?: Duration
+  readonly sessionTimeout?: Duration | undefined
   /** Makes this a static member (KIP-345), by default with the classic protocol. */
-  readonly instanceId?: string
+  readonly instanceId?: string | undefined
   /** Called when the consumer gains partitions. Their handlers start when it has finished. */
-  readonly onAssigned?: (partitions: readonly TopicPartition[]) => unknown
+  readonly onAssigned?: ((partitions: readonly TopicPartition[]) => unknown) | undefined
   /**
    * Called when the consumer gives up partitions: after their handlers and before the last commit,
    * or with `isLost` when another member may have them already.
    */
-  readonly onRevoked?: (
-    partitions: readonly TopicPartition[],
-    how: { readonly isLost: boolean },
-  ) => unknown
+  readonly onRevoked?:
+    | ((partitions: readonly TopicPartition[], how: { readonly isLost: boolean }) => unknown)
+    | undefined
 }
 
 export interface ConsumerHealth {
@@ -152,7 +154,7 @@ export interface ConsumerHealth {
 
 export interface ConsumeBatchesOptions extends ConsumeOptions {
   /** The maximum number of records in a batch. Default: 500. */
-  readonly batch?: number
+  readonly batch?: number | undefined
 }
 
 export interface Consumer {
@@ -174,20 +176,20 @@ export interface Consumer {
 
 export interface ReadOptions {
   /** Default: 'earliest'. */
-  readonly from?: Position | Offset
+  readonly from?: Position | Offset | undefined
   /** Ends before this position, waiting for an offset that does not exist yet. Default: never. */
-  readonly until?: Position | Offset
+  readonly until?: Position | Offset | undefined
   /** Default: all. */
-  readonly partitions?: readonly number[]
+  readonly partitions?: readonly number[] | undefined
   /** Default: 'read_committed'. */
-  readonly isolation?: Isolation
+  readonly isolation?: Isolation | undefined
   /** Ends the iteration with the signal's reason. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 export interface TransactionalOptions {
   /** A transaction that would stay open for longer is aborted. Default: 1 minute. */
-  readonly timeout?: Duration
+  readonly timeout?: Duration | undefined
 }
 
 export interface TransactionalProducer {

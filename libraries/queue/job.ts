@@ -8,7 +8,7 @@ import type { Client } from '../client/types.ts'
 
 export interface QueueOptions extends LibraryOptions {
   /** The partition count with which a missing topic is created. Default: the broker's. */
-  readonly partitions?: number
+  readonly partitions?: number | undefined
 }
 
 /** The options of a queue that uses a client's producer and connections, and closes with it. */
@@ -49,27 +49,27 @@ export interface Queue<T> {
 
 export interface AddOptions {
   /** Jobs with the same key go to the same partition. See `WorkOptions.ordering`. */
-  readonly key?: string
-  readonly headers?: Readonly<Record<string, string | Uint8Array>>
+  readonly key?: string | undefined
+  readonly headers?: Readonly<Record<string, string | Uint8Array>> | undefined
   /** The job is ignored while another with this ID is unfinished. Odradek only. */
-  readonly id?: string
+  readonly id?: string | undefined
   /** How long the job waits before it joins the queue, up to a year. Odradek only. */
-  readonly delay?: Duration
+  readonly delay?: Duration | undefined
   /** The same as a time, which can also be in milliseconds since 1970. */
-  readonly runAt?: Date | number
+  readonly runAt?: Date | number | undefined
   /** Replaces the `timeout` of the workers for this job. */
-  readonly timeout?: Duration
+  readonly timeout?: Duration | undefined
 }
 
 export interface ScheduleOptions extends Pick<AddOptions, 'key' | 'headers' | 'timeout'> {
   /** The ID of each tick's job. A tick is skipped while a job with this ID is unfinished. */
-  readonly id?: string
+  readonly id?: string | undefined
   /** A cron expression with five fields, or six if it starts with the second. */
-  readonly cron?: string
+  readonly cron?: string | undefined
   /** The IANA time zone of `cron`. Default: 'UTC'. */
-  readonly timeZone?: string
+  readonly timeZone?: string | undefined
   /** An interval, instead of `cron`. */
-  readonly every?: Duration
+  readonly every?: Duration | undefined
 }
 
 export interface Schedule {
@@ -92,22 +92,22 @@ export interface AddedJob extends JobId {
 
 export interface GroupOptions {
   /** The share group of the workers. Default: the name of the queue. */
-  readonly group?: string
+  readonly group?: string | undefined
 }
 
 export interface DeadLetterOptions extends GroupOptions {
   /** The dead-letter topic. Default: the group's, or `dlq.QUEUE`. */
-  readonly deadLetter?: string
+  readonly deadLetter?: string | undefined
 }
 
 export interface Limit {
   /** Default: 100 for `deadLetters`, and all for `discard`. */
-  readonly limit?: number
+  readonly limit?: number | undefined
 }
 
 export interface DrainOptions extends GroupOptions {
   /** Default: 30 s. */
-  readonly timeout?: Duration
+  readonly timeout?: Duration | undefined
 }
 
 export interface JobCounts {
@@ -152,33 +152,33 @@ export type Handler<T> = (job: T, context: JobContext) => unknown
 /** The broker enforces some of these options. If one of those is omitted, it keeps its value. */
 export interface WorkOptions<T = unknown> {
   /** How many jobs the worker runs at the same time. Default: 1. */
-  readonly concurrency?: number
+  readonly concurrency?: number | undefined
   /** How often a job is attempted, from 1 to 25. Default: 5. */
-  readonly attempts?: number
+  readonly attempts?: number | undefined
   /** The wait before the second attempt, which doubles with each further one. Default: 1 s. */
-  readonly backoff?: Duration
+  readonly backoff?: Duration | undefined
   /** The limit up to which `backoff` doubles. Default: 5 minutes. */
-  readonly maxBackoff?: Duration
+  readonly maxBackoff?: Duration | undefined
   /** The largest fraction, from 0 to 1, by which a backoff is shortened at random. Default: 0. */
-  readonly jitter?: number
+  readonly jitter?: number | undefined
   /** How long an attempt may take before it is aborted and fails. Default: no limit. */
-  readonly timeout?: Duration
+  readonly timeout?: Duration | undefined
   /** The most attempts that all workers start in any interval, or false for none. Odradek only. */
-  readonly rateLimit?: { readonly max: number; readonly per: Duration } | false
+  readonly rateLimit?: { readonly max: number; readonly per: Duration } | false | undefined
   /** The topic for jobs that fail for good, or false for none. Default: `dlq.QUEUE`. */
-  readonly deadLetter?: string | false
+  readonly deadLetter?: string | false | undefined
   /** The share group. Each group receives every job. Default: the name of the queue. */
-  readonly group?: string
+  readonly group?: string | undefined
   /** With 'key', a job waits until the earlier jobs with its key are finished. Odradek only. */
-  readonly ordering?: 'none' | 'key'
+  readonly ordering?: 'none' | 'key' | undefined
   /** How long after it was added a job is first attempted. Odradek only. Default: 0. */
-  readonly delay?: Duration
+  readonly delay?: Duration | undefined
   /** How long a job stays locked after its worker stops responding. Default: the broker's, 30 s. */
-  readonly lockDuration?: Duration
+  readonly lockDuration?: Duration | undefined
   /** How long `close` waits for running jobs before it aborts them. Default: 30 s. */
-  readonly closeTimeout?: Duration
+  readonly closeTimeout?: Duration | undefined
   /** Called when the broker has confirmed a job's completion. It is not delivered again. */
-  readonly onCompleted?: (job: T, context: JobContext) => void
+  readonly onCompleted?: ((job: T, context: JobContext) => void) | undefined
 }
 
 export interface Worker {

@@ -24,9 +24,9 @@ export interface RegistryOptions {
   /** One URL, or several that are tried in turn. Each may contain `USER:PASSWORD@`. */
   readonly url: string | readonly string[]
   /** Returns a bearer token. It is called for each request. */
-  readonly token?: () => string | Promise<string>
+  readonly token?: (() => string | Promise<string>) | undefined
   /** The certificates, in PEM, of the CAs to trust. */
-  readonly ca?: string
+  readonly ca?: string | undefined
 }
 
 export interface SchemaRegistry {

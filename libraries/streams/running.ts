@@ -9,23 +9,23 @@ export interface StartOptions extends LibraryOptions {
    * The processing guarantee. With 'at-least-once', results may be written again after a crash.
    * Default: 'exactly-once'.
    */
-  readonly guarantee?: 'exactly-once' | 'at-least-once'
+  readonly guarantee?: 'exactly-once' | 'at-least-once' | undefined
   /** The commit interval, which determines how often results are written. Default: 100 ms. */
-  readonly commitEvery?: Duration
+  readonly commitEvery?: Duration | undefined
   /**
    * How long an instance may miss heartbeats before its partitions are reassigned. Default: 10 s.
    */
-  readonly sessionTimeout?: Duration
+  readonly sessionTimeout?: Duration | undefined
   /**
    * The root directory for local state stores, which several applications can share. Default:
    * `~/.cache/odradek/streams`.
    */
-  readonly state?: string
+  readonly state?: string | undefined
   /**
    * Reads the input only up to the time that the application has already reached, and closes once
    * the repartition topics are empty. A release can then remove them.
    */
-  readonly drain?: boolean
+  readonly drain?: boolean | undefined
 }
 
 export interface AppHealth {

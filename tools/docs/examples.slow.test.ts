@@ -7,7 +7,6 @@ import { ROOT } from '../test/files.ts'
 import { printedExamples } from './examples.ts'
 
 const TSC = join(ROOT, 'node_modules/typescript/bin/tsc')
-const OPTIONS = '--ignoreConfig --noEmit --strict --target esnext --module nodenext --types node'
 /** The packages of the examples that this repository has, or that no example imports. */
 const HAVE_TYPES = ['kafkajs', 'tsx']
 
@@ -20,7 +19,7 @@ describe('tools/docs/examples', () => {
     }
   })
 
-  it('pass the type check', () => {
+  it('pass the type check, with the flags that tsc --init writes', () => {
     // The folder is inside the package, so that `odradek/*` resolves by self-reference.
     mkdirSync(join(ROOT, 'dist/examples'), { recursive: true })
     const cwd = mkdtempSync(join(ROOT, 'dist/examples/printed-'))
@@ -29,13 +28,10 @@ describe('tools/docs/examples', () => {
         return file.endsWith('.mts') && packages.every((name) => HAVE_TYPES.includes(name))
       })
       for (const { file, code } of examples) writeFileSync(join(cwd, file), code)
-      const args = [
-        TSC,
-        ...OPTIONS.split(' '),
-        '--skipLibCheck',
-        ...examples.map(({ file }) => file),
-      ]
-      const { status, stdout } = spawnSync(process.execPath, args, { cwd, encoding: 'utf8' })
+      const tsc = (...args: string[]) =>
+        spawnSync(process.execPath, [TSC, ...args], { cwd, encoding: 'utf8' })
+      assert.equal(tsc('--init').status, 0)
+      const { status, stdout } = tsc('--noEmit', '--types', 'node')
       assert.equal(status, 0, stdout)
     } finally {
       rmSync(cwd, { recursive: true, force: true })

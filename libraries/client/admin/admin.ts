@@ -419,7 +419,9 @@ async function resourceOf(
     : { group: text('group', resource.group) }
 }
 
-function filterOf(filter: Partial<Acl>): AclFilter {
+type GivenAcl = { readonly [K in keyof Acl]?: Acl[K] | undefined }
+
+function filterOf(filter: GivenAcl): AclFilter {
   checkOptionNames('an ACL', filter, ACL_FIELDS)
   const code = (field: keyof Acl, codes: Readonly<Record<string, number>>) => {
     const word = filter[field]
@@ -436,7 +438,7 @@ function filterOf(filter: Partial<Acl>): AclFilter {
   }
 }
 
-function aclOf(acl: Acl): WireAcl {
+function aclOf(acl: GivenAcl): WireAcl {
   checkOptionNames('an ACL', acl, ACL_FIELDS)
   const { pattern = 'literal', permission = 'allow', host = WILDCARD } = acl
   for (const field of ['principal', 'operation', 'resource', 'name'] as const)

@@ -28,7 +28,7 @@ export interface Admin {
   ): Promise<string[]>
   deleteTopics(
     topics: readonly TopicName[],
-    options?: { readonly ifExists?: boolean },
+    options?: { readonly ifExists?: boolean | undefined },
   ): Promise<void>
   /** Returns the names of the topics that are not internal. */
   listTopics(): Promise<string[]>
@@ -57,10 +57,10 @@ export interface Admin {
   resetOffsets(group: string, options: ResetOptions): Promise<OffsetChange[]>
 
   /** Returns the ACLs that equal the filter in each of its fields. */
-  listAcls(filter?: Partial<Acl>): Promise<Required<Acl>[]>
-  createAcls(acls: readonly Acl[]): Promise<void>
+  listAcls(filter?: OrUndefined<Partial<Acl>>): Promise<Required<Acl>[]>
+  createAcls(acls: readonly OrUndefined<Acl>[]): Promise<void>
   /** Deletes exactly these ACLs, which may come from `listAcls`. */
-  deleteAcls(acls: readonly Acl[]): Promise<void>
+  deleteAcls(acls: readonly OrUndefined<Acl>[]): Promise<void>
 
   listTransactions(): Promise<TransactionListing[]>
   describeTransaction(transactionalId: string): Promise<TransactionDescription>
@@ -96,12 +96,12 @@ export type ConfigChanges = Readonly<Record<string, string | number | boolean | 
 
 export interface CreateTopicsOptions {
   /** Default: the broker's `num.partitions`. */
-  readonly partitions?: number
+  readonly partitions?: number | undefined
   /** Default: the broker's `default.replication.factor`. */
-  readonly replicationFactor?: number
-  readonly configs?: Configs
+  readonly replicationFactor?: number | undefined
+  readonly configs?: Configs | undefined
   /** Leaves a topic that exists as it is, instead of failing. */
-  readonly ifNotExists?: boolean
+  readonly ifNotExists?: boolean | undefined
 }
 
 /** A topic whose options replace those of the call. Its `configs` are added to the call's. */
@@ -184,9 +184,9 @@ export interface PartitionLag extends TopicPartition {
 
 export interface ElectionOptions {
   /** Default: all partitions that need an election. */
-  readonly partitions?: readonly TopicPartition[]
+  readonly partitions?: readonly TopicPartition[] | undefined
   /** Gives partitions without a leader an out-of-sync one, which can lose acknowledged records. */
-  readonly unclean?: boolean
+  readonly unclean?: boolean | undefined
 }
 
 export interface Election extends TopicPartition {
@@ -199,16 +199,19 @@ export interface ResetOptions {
   /** A number is an offset. The result is kept within each partition's range. */
   readonly to: 'earliest' | 'latest' | Offset | Date | { readonly shift: number }
   /** Default: all topics for which the group has offsets. */
-  readonly topic?: TopicName
+  readonly topic?: TopicName | undefined
   /** Default: all partitions of `topic`. */
-  readonly partitions?: readonly number[]
+  readonly partitions?: readonly number[] | undefined
   /** Only returns the changes. */
-  readonly dryRun?: boolean
+  readonly dryRun?: boolean | undefined
 }
 
 export interface OffsetChange extends GroupOffset {
   readonly previousOffset: number | null
 }
+
+/** Lets each optional property be undefined. */
+type OrUndefined<T> = { [K in keyof T]: T[K] | (undefined extends T[K] ? undefined : never) }
 
 export interface Acl {
   /** Such as 'User:ann'. */
@@ -296,13 +299,13 @@ export interface Quota {
 
 export interface ReplayOptions {
   /** The share group of the workers. Default: the name of the queue. */
-  readonly group?: string
+  readonly group?: string | undefined
   /** The dead-letter topic. Default: the group's, or `dlq.QUEUE`. */
-  readonly deadLetter?: string
+  readonly deadLetter?: string | undefined
   /** The most dead letters to replay. Default: all. */
-  readonly limit?: number
+  readonly limit?: number | undefined
   /** Also replays the dead letters that cannot be verified against the queue. Default: false. */
-  readonly allowUnverified?: boolean
+  readonly allowUnverified?: boolean | undefined
 }
 
 export interface ReplayResult {

@@ -15,12 +15,14 @@ import type { ConnectionOptions, Login, OAuthLogin } from './connection-options.
 import { durationMs } from './duration.ts'
 import { trustOf } from './tls.ts'
 
+type CheckedLogin = { [K in keyof Login]-?: NonNullable<Login[K]> }
+
 /** A worker thread can receive it, apart from a token function and `checkServerIdentity`. */
 export interface Access {
   readonly clientId: string
   readonly bootstrap: readonly string[]
   readonly trust: TlsTrust | undefined
-  readonly login: Required<Login> | OAuthLogin | undefined
+  readonly login: CheckedLogin | OAuthLogin | undefined
   readonly connectTimeoutMs: number
 }
 
@@ -80,7 +82,7 @@ export async function startUp<T>(
   return persist(cluster, deadlineMs, prepare)
 }
 
-function clientLoginOf(login: Required<Login> | OAuthLogin, timeoutMs: number): SaslCredentials {
+function clientLoginOf(login: CheckedLogin | OAuthLogin, timeoutMs: number): SaslCredentials {
   if (login.mechanism !== 'OAUTHBEARER') {
     const { delegationToken: isToken, ...rest } = login
     return { ...rest, isToken, random: realRandom }
@@ -134,7 +136,7 @@ function extensionsOf({ extensions = {} }: OAuthLogin): Record<string, string> {
   return { ...extensions }
 }
 
-function loginOf(login: Login): Required<Login> {
+function loginOf(login: Login): CheckedLogin {
   const { user, password, mechanism = 'SCRAM-SHA-512', delegationToken = false } = login
   if (!user || !password) throw new UserError('sasl requires both a user and a password')
   if (typeof user !== 'string' || typeof password !== 'string')

@@ -8,25 +8,25 @@ export interface ConnectionOptions {
   /** The bootstrap servers as 'HOST:PORT' or '[IPV6]:PORT', in an array or separated by commas. */
   readonly brokers: string | readonly string[]
   /** Enables TLS. `true` trusts Node's default CAs and presents no client certificate. */
-  readonly tls?: boolean | TlsOptions
+  readonly tls?: boolean | TlsOptions | undefined
   /** SASL credentials, for brokers that require authentication. */
-  readonly sasl?: Login | OAuthLogin
+  readonly sasl?: Login | OAuthLogin | undefined
   /** @deprecated Use `sasl`. */
-  readonly login?: Login | OAuthLogin
+  readonly login?: Login | OAuthLogin | undefined
   /** How long to wait for the first connection while no broker is up. Default: 30 s. */
-  readonly connectTimeout?: Duration
+  readonly connectTimeout?: Duration | undefined
 }
 
 export interface LibraryOptions extends ConnectionOptions {
   /** Receives each log message and its fields. By default, messages go to standard error. */
-  readonly log?: Log
+  readonly log?: Log | undefined
   /**
    * Whether SIGINT and SIGTERM close consumers, workers and applications. Turn this off if a
    * framework controls the shutdown. Default: true.
    */
-  readonly handleSignals?: boolean
+  readonly handleSignals?: boolean | undefined
   /** The module `@opentelemetry/api`. It enables spans and the propagation of `traceparent`. */
-  readonly openTelemetry?: OpenTelemetryApi
+  readonly openTelemetry?: OpenTelemetryApi | undefined
 }
 
 /** SASL credentials. */
@@ -36,9 +36,9 @@ export interface Login {
   /**
    * Default: 'SCRAM-SHA-512'. 'PLAIN' sends the password in clear text, so use it only with TLS.
    */
-  readonly mechanism?: 'SCRAM-SHA-512' | 'SCRAM-SHA-256' | 'PLAIN'
+  readonly mechanism?: 'SCRAM-SHA-512' | 'SCRAM-SHA-256' | 'PLAIN' | undefined
   /** With SCRAM, `user` is a delegation token's ID and `password` is its HMAC in base64. */
-  readonly delegationToken?: boolean
+  readonly delegationToken?: boolean | undefined
 }
 
 /**
@@ -49,7 +49,7 @@ export interface Login {
 export type OAuthLogin = {
   readonly mechanism: 'OAUTHBEARER'
   /** SASL extensions (KIP-342), such as the `logicalCluster` of Confluent Cloud. */
-  readonly extensions?: Readonly<Record<string, string>>
+  readonly extensions?: Readonly<Record<string, string>> | undefined
 } & (
   | { readonly token: string | (() => string | Promise<string>) }
   | { readonly tokenFile: string }
@@ -88,11 +88,11 @@ export interface TlsOptions
     | 'enableTrace'
   > {
   /** The CA certificates to trust. Default: Node's default CAs. */
-  readonly ca?: Pem
+  readonly ca?: Pem | undefined
   /** The client certificate, followed by any intermediate CA certificates. */
-  readonly cert?: Pem
+  readonly cert?: Pem | undefined
   /** The private key of the client certificate. */
-  readonly key?: Pem | NodeTlsOptions['key']
+  readonly key?: Pem | NodeTlsOptions['key'] | undefined
   /** The password of `key` or `pfx`, if it is encrypted. */
-  readonly passphrase?: string
+  readonly passphrase?: string | undefined
 }

@@ -22,10 +22,13 @@ export function topic<K, V>(
   name: string,
   codecs: { readonly key: Codec<K>; readonly value: Codec<V> },
 ): Topic<K, V>
-export function topic<V>(name: string, codecs: { readonly value: Codec<V> }): Topic<null, V>
+export function topic<V>(
+  name: string,
+  codecs: { readonly key?: undefined; readonly value: Codec<V> },
+): Topic<null, V>
 export function topic<K, V>(
   name: string,
-  codecs: { readonly key?: Codec<K>; readonly value: Codec<V> },
+  codecs: { readonly key?: Codec<K> | undefined; readonly value: Codec<V> },
 ): Topic<K, V> {
   checkTopicName(name)
   return { name, key: codecs.key, value: codecs.value }

@@ -9,35 +9,35 @@ import { deadLetterOf } from './calls/options.ts'
 
 export interface TimeOptions<K = unknown, V = unknown> {
   /** Returns a record's event time in milliseconds since 1970. Default: its timestamp. */
-  readonly time?: (value: V, key: K, record: RecordInfo) => number
+  readonly time?: ((value: V, key: K, record: RecordInfo) => number) | undefined
   /** A record whose time is further ahead of this machine's clock fails. Default: 1 hour. */
-  readonly maxAhead?: Duration
+  readonly maxAhead?: Duration | undefined
   /**
    * After this long without a record, a partition's time follows the wall clock, lagging by this
    * duration, so that the last windows close. By default, they stay open until more records arrive.
    */
-  readonly idle?: Duration
+  readonly idle?: Duration | undefined
   /**
    * Without `idle`, how long a partition without new records holds back the time of the others.
    * Default: 30 s, with which a partition that has never had a record waits only 5 s.
    */
-  readonly quiet?: Duration
+  readonly quiet?: Duration | undefined
   /**
    * Makes the records of other partitions wait for a partition without new records, as windows and
    * timers do. Set it if a producer writes records later than others write those of a later time.
    */
-  readonly strict?: boolean
+  readonly strict?: boolean | undefined
   /**
    * Where to begin when the application reads the topic for the first time: at its first record, at
    * its end, or at the first record that was written at or after a time. Default: 'earliest'.
    */
-  readonly startAt?: 'earliest' | 'latest' | Date | number
+  readonly startAt?: 'earliest' | 'latest' | Date | number | undefined
   /**
    * The partitioner of this topic and of those whose keys meet its keys. A record whose key is in
    * another partition then fails, and 'any' accepts every placement. By default, the partitioner is
    * inferred once, and such a record is processed and reported.
    */
-  readonly partitioner?: 'java' | 'librdkafka' | 'kafkajs-legacy' | 'any'
+  readonly partitioner?: 'java' | 'librdkafka' | 'kafkajs-legacy' | 'any' | undefined
 }
 
 export interface StreamOptions<K = unknown, V = unknown> extends TimeOptions<K, V> {
@@ -45,20 +45,20 @@ export interface StreamOptions<K = unknown, V = unknown> extends TimeOptions<K, 
    * The dead-letter topic for records that cannot be decoded or processed, here or in any operator
    * downstream. Without one, such a record stops the application.
    */
-  readonly deadLetter?: string
+  readonly deadLetter?: string | undefined
   /** An older name for `deadLetter`. */
-  readonly dead?: string
+  readonly dead?: string | undefined
 }
 
 export interface TableOptions<K = unknown, V = unknown>
   extends Omit<StreamOptions<K, V>, 'startAt'> {
   /** Gives every process a copy of all partitions, in memory, so that any key can be looked up. */
-  readonly global?: boolean
+  readonly global?: boolean | undefined
 }
 
 export interface LookupOptions {
   /** How long a record without a row waits for one. Later records of its partition wait too. */
-  readonly wait?: Duration
+  readonly wait?: Duration | undefined
 }
 
 export interface LookupByOptions<K, V, K2> extends LookupOptions {

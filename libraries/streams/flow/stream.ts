@@ -242,9 +242,9 @@ export interface Stream<K, V> {
 
 export interface DistinctOptions<K, V> {
   /** Returns what makes two records of a key equal, which is compared as JSON. */
-  readonly by?: (value: V, key: K, record: RecordInfo) => unknown
+  readonly by?: ((value: V, key: K, record: RecordInfo) => unknown) | undefined
   /** How long after its timestamp a record hides equal ones. Default: forever. */
-  readonly within?: Duration
+  readonly within?: Duration | undefined
 }
 
 type Branches<K, V> = { readonly [name: string]: (value: V, key: K, record: RecordInfo) => boolean }
@@ -261,7 +261,7 @@ type StreamJoin<K, V, NoLeft, NoRight> = <W, R>(
 
 /** Requires the codecs of a join's buffers if JSON does not preserve the values. */
 type NeedsJoinCodecs<V, W> = [V | W] extends [Jsonable<V | W>]
-  ? [codecs?: { readonly left?: Codec<V>; readonly right?: Codec<W> }]
+  ? [codecs?: { readonly left?: Codec<V> | undefined; readonly right?: Codec<W> | undefined }]
   : [codecs: { readonly left: Codec<V>; readonly right: Codec<W> }]
 
 /** The values that a handler emits. */
@@ -350,7 +350,7 @@ export interface UpdatesOptions {
    * an operator with state follows. The default is 'commit' if the updates are only mapped and
    * written with their own keys, and otherwise 'record'.
    */
-  readonly every?: 'commit' | 'record'
+  readonly every?: 'commit' | 'record' | undefined
 }
 
 /** A table that holds the latest value for each key, like a KTable. */
@@ -516,7 +516,7 @@ export class Flow {
     if (key === undefined)
       throw new UserError(`cannot read ${topic.name} as a table: it has no key codec`)
     if (options.global === true) return this.#global(name, topic as AnyTopic, options) as never
-    if ('startAt' in options)
+    if ('startAt' in options && options.startAt !== undefined)
       throw new UserError(`table ${name} needs all its rows, so it has no startAt`)
     if (this.#streams.has(topic.name)) throw readTwice(this.#app, topic.name)
     const node = this.#add(

@@ -52,13 +52,13 @@ import { VirtualClock } from './virtual-clock.ts'
 
 export interface DriverOptions {
   /** Emit every update of a row. By default, only the last update before each commit is emitted. */
-  readonly everyUpdate?: boolean
+  readonly everyUpdate?: boolean | undefined
   /** The number of partitions in each topic. Default: 3. */
-  readonly partitions?: number
+  readonly partitions?: number | undefined
   /** The initial virtual time, in milliseconds since the epoch. Default: 0. */
-  readonly startMs?: number
+  readonly startMs?: number | undefined
   /** @internal Follows the rules of time of Kafka Streams, to compare the operators with it. */
-  readonly hasKafkaTime?: boolean
+  readonly hasKafkaTime?: boolean | undefined
 }
 
 export interface KeyValue<K, V> {

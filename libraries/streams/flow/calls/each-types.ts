@@ -26,9 +26,11 @@ export interface KeyTimer {
 
 export interface SendOptions {
   /** Default: the headers of the current record. */
-  readonly headers?: readonly { readonly key: string; readonly value: Uint8Array | null }[]
+  readonly headers?:
+    | readonly { readonly key: string; readonly value: Uint8Array | null }[]
+    | undefined
   /** Default: the context's `timestampMs`. */
-  readonly timestampMs?: number
+  readonly timestampMs?: number | undefined
 }
 
 /** The context that `onTimer` receives. */
@@ -67,20 +69,22 @@ export interface RecordContext<K, S, O = never> extends TimerContext<K, S, O> {
 
 export interface EachOptions<S, K = unknown, O = never> extends RetryOptions {
   /** Enables a per-key state store, whose values are encoded with this codec. */
-  readonly state?: Codec<S>
+  readonly state?: Codec<S> | undefined
   /** Enables `emit`. The values are encoded with this codec where they have to be stored. */
-  readonly emits?: Codec<O>
+  readonly emits?: Codec<O> | undefined
   /**
    * The topics to which the handler sends and which the application also reads. Their readers then
    * wait for the handler from the start, and not only from its first record.
    */
-  readonly sendsTo?: readonly { readonly name: string }[]
+  readonly sendsTo?: readonly { readonly name: string }[] | undefined
   /** Deletes a key's state when it has not been set for this long, in event time. */
-  readonly ttl?: Duration
+  readonly ttl?: Duration | undefined
   /** Called when event time reaches a key's timer. It runs in order with the key's records. */
-  readonly onTimer?: (context: TimerContext<K, NoInfer<S>, NoInfer<O>>) => void | Promise<void>
+  readonly onTimer?:
+    | ((context: TimerContext<K, NoInfer<S>, NoInfer<O>>) => void | Promise<void>)
+    | undefined
   /** The maximum number of keys processed concurrently. Default: 16. */
-  readonly concurrency?: number
+  readonly concurrency?: number | undefined
 }
 
 export type EachFunction<K, V, S, O = never> = (

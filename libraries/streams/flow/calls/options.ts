@@ -6,28 +6,28 @@ import type { CallPolicy } from '../../graph/call.ts'
 
 export interface RetryOptions {
   /** The maximum number of attempts, with increasing backoff between them. Default: 1. */
-  readonly attempts?: number
+  readonly attempts?: number | undefined
   /**
    * The dead-letter topic for records that cannot be decoded or that fail every attempt. Without
    * one, such a record stops the application.
    */
-  readonly deadLetter?: string
+  readonly deadLetter?: string | undefined
   /** An older name for `attempts`. */
-  readonly tries?: number
+  readonly tries?: number | undefined
   /** An older name for `deadLetter`. */
-  readonly dead?: string
+  readonly dead?: string | undefined
 }
 
 export interface MapAsyncOptions extends RetryOptions {
   /** The maximum number of concurrent calls in one process. Default: 16. */
-  readonly concurrency?: number
+  readonly concurrency?: number | undefined
   /** An attempt that takes longer than this fails, and its signal is aborted. Default: none. */
-  readonly timeout?: Duration
+  readonly timeout?: Duration | undefined
 }
 
 export interface SinkOptions extends MapAsyncOptions {
   /** The maximum number of rows in one call. Default: 500. */
-  readonly batch?: number
+  readonly batch?: number | undefined
 }
 
 const CONCURRENCY = 16

@@ -56,7 +56,7 @@ export interface Grace {
    */
   readonly grace: Duration
   /** How long results can be queried. Default: one day, or until the window closes if later. */
-  readonly retention?: Duration
+  readonly retention?: Duration | undefined
 }
 
 const RETENTION_MS = 86_400_000
@@ -147,9 +147,9 @@ export function spanOf(windows: Windows): Span {
 /** How far apart in time the records of a stream-stream join may be. */
 export interface JoinWindow {
   /** How long before the left record the right record may be. Default: 0. */
-  readonly before?: Duration
+  readonly before?: Duration | undefined
   /** How long after the left record the right record may be. Default: 0. */
-  readonly after?: Duration
+  readonly after?: Duration | undefined
   /** How long to wait for out-of-order records, measured in stream time. */
   readonly grace: Duration
 }
