@@ -21,6 +21,8 @@ import { startCluster, type TestCluster } from '../../testing/cluster.ts'
 import { eventually, type Fixture, fixture } from './testing/fixture.ts'
 import { CLIENT_TEST_SETTINGS } from './testing/settings.ts'
 
+const FENCED = { codeName: 'PRODUCER_FENCED', isProducerFinished: true }
+
 /** Lets `respond` replace the responses of one API, on every connection of the process. */
 function intercept<R>(name: string, respond: (send: () => Promise<R>) => Promise<R>): Disposable {
   const { prototype } = BrokerConnection
@@ -66,7 +68,7 @@ async function fenced(f: Fixture) {
   await repeated(() =>
     successor.transaction(async (tx) => {
       await tx.send(f.numbers, { value: 1 })
-      await assert.rejects(write(), { codeName: 'PRODUCER_FENCED' })
+      await assert.rejects(write(), FENCED)
     }),
   )
   return old
@@ -110,8 +112,8 @@ describe('recovery of odradek/client', () => {
     await repeated(() =>
       successor.transaction(async (tx) => {
         await tx.send(f.numbers, { value: 1 })
-        await assert.rejects(write(), { codeName: 'PRODUCER_FENCED' })
-        await assert.rejects(write(), { codeName: 'PRODUCER_FENCED' })
+        await assert.rejects(write(), FENCED)
+        await assert.rejects(write(), FENCED)
       }),
     )
   })
@@ -121,7 +123,7 @@ describe('recovery of odradek/client', () => {
     const old = await fenced(f)
     await untilExpired(f)
     const write = old.transaction((tx) => tx.send(f.numbers, { value: 2 }))
-    await assert.rejects(write, { codeName: 'PRODUCER_FENCED' })
+    await assert.rejects(write, FENCED)
   })
 
   it('can repeat a transaction whose work has replaced the error of a send', async () => {
@@ -132,7 +134,8 @@ describe('recovery of odradek/client', () => {
     const write = producer.transaction((tx) =>
       tx.send(f.numbers, { value: 1 }).catch(() => assert.fail('replaced')),
     )
-    await assert.rejects(write, { code: 'aborted', message: /INVALID_PRODUCER_ID_MAPPING/ })
+    const message = /INVALID_PRODUCER_ID_MAPPING/
+    await assert.rejects(write, { code: 'aborted', isProducerFinished: false, message })
   })
 
   it('does not take the fencing of another producer for its own', async () => {
@@ -140,7 +143,7 @@ describe('recovery of odradek/client', () => {
     const old = await fenced(f)
     const outer = f.client.transactional(`${f.group}-outer`)
     const write = outer.transaction(() => old.transaction(() => {}))
-    await assert.rejects(write, { codeName: 'PRODUCER_FENCED' })
+    await assert.rejects(write, FENCED)
   })
 
   for (const code of [OUT_OF_ORDER_SEQUENCE_NUMBER, UNKNOWN_PRODUCER_ID, TRANSACTION_ABORTABLE]) {
@@ -274,7 +277,9 @@ describe('recovery of odradek/client', () => {
     })
     const old = f.client.transactional(f.group)
     const write = () => old.transaction((tx) => tx.send(f.numbers, { value: 0 }))
-    await assert.rejects(repeated(write), /unknown outcome/)
+    const inDoubt = { code: 'timeout', isProducerFinished: true }
+    await assert.rejects(repeated(write), inDoubt)
+    await assert.rejects(write, inDoubt)
     await successor
   })
 

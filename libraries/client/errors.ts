@@ -12,6 +12,8 @@ export class KafkaError extends Error {
   readonly code: number
   /** True if the request should not be retried even though the error code is retriable. */
   readonly isFinal: boolean
+  /** True if the transactional producer that threw this error rejects all later transactions. */
+  readonly isProducerFinished: boolean = false
   constructor(code: number, context: string, isFinal = false) {
     super(`${errorName(code)}: ${context}`)
     this.code = code
@@ -51,6 +53,8 @@ export class ClientError extends Error {
   readonly code: ClientErrorCode
   /** True if a retry cannot succeed even though the code is usually temporary. */
   readonly isFinal: boolean
+  /** True if the transactional producer that threw this error rejects all later transactions. */
+  readonly isProducerFinished: boolean = false
   constructor(
     code: ClientErrorCode,
     message: string,

@@ -376,7 +376,7 @@ export class TransactionalProducer {
 }
 
 /** Returns true if the error says that the producer's epoch is no longer current. */
-function isFencing(failure: unknown): boolean {
+export function isFencing(failure: unknown): boolean {
   const error = failure instanceof SendError ? failure.cause : failure
   return hasCode(error, [PRODUCER_FENCED, INVALID_PRODUCER_EPOCH])
 }

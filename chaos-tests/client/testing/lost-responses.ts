@@ -78,7 +78,7 @@ export function lostResponseTests(brokers: () => string): void {
         return (await f.client.admin.describeTransaction(f.group)).state === 'Empty'
       })
     })
-    await assert.rejects(old, { codeName: 'PRODUCER_FENCED' })
+    await assert.rejects(old, { codeName: 'PRODUCER_FENCED', isProducerFinished: true })
   })
 
   for (const hasSuccessor of [false, true]) {

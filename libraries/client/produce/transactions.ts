@@ -17,7 +17,7 @@ import type { Tracer } from '../observe/tracing.ts'
 import { text, wholeMs } from '../options/values.ts'
 import type { ProducerOptions } from '../producer.ts'
 import { delayMs, needsNewEpoch } from '../retry.ts'
-import { TransactionalProducer } from '../transactional-producer.ts'
+import { isFencing, TransactionalProducer } from '../transactional-producer.ts'
 import type { Batch, Transaction, TransactionalOptions } from '../types.ts'
 import { senderOf } from './sender.ts'
 
@@ -36,6 +36,8 @@ type Work<T> = (transaction: Transaction) => T | Promise<T>
 /** A slow transaction is aborted this much before the coordinator would fence its producer. */
 const TIMEOUT_MARGIN = 0.1
 const TIMEOUT_MARGIN_MS_MAX = 2000
+const FINISHED = 'so this producer is finished and rejects all later transactions'
+const OR_REPLACE = 'or create a new producer with client.transactional()'
 
 export class Transactions {
   readonly #deps: TransactionsDeps
@@ -46,8 +48,8 @@ export class Transactions {
   readonly #enclosing = new AsyncLocalStorage<Calls>()
   #last: Promise<unknown>
   #lastAttempt: Attempt | undefined
-  /** Set when a commit has an unknown outcome. Repeating that work could write it twice. */
-  #inDoubt: Error | undefined
+  /** Set once the producer is fenced, or after a commit that may have succeeded. */
+  #finished: Error | undefined
 
   constructor(deps: TransactionsDeps, id: string, options: TransactionalOptions) {
     checkOptionNames('transactional()', options, { timeout: true })
@@ -137,7 +139,7 @@ export class Transactions {
       // The application may have wrapped the producer's error, or thrown that of another producer.
       const failure = await calls.end()
       const own = committed === undefined ? failure?.error : error
-      if (this.#inDoubt !== undefined) throw error
+      if (this.#finished !== undefined) throw error
       // If this fails too, the next transaction tries again.
       const obstacle: unknown = await this.#reset().catch((failure: unknown) => failure)
       if (!needsNewEpoch(own)) throw error
@@ -157,10 +159,14 @@ export class Transactions {
     } catch (cause) {
       if (this.#producer.state !== 'undecided' && !(await this.#mayHaveCommitted())) throw cause
       const message = `a commit of ${this.#id} has an unknown outcome (${messageOf(cause)})`
-      const text = `${message}; restart from the committed offsets`
-      this.#inDoubt = new ClientError('timeout', text, { cause, isFinal: true })
-      throw this.#inDoubt
+      const text = `${message}, ${FINISHED}; restart from the committed offsets, ${OR_REPLACE}`
+      throw this.#finish(new ClientError('timeout', text, { cause, isFinal: true }))
     }
+  }
+
+  #finish(error: KafkaError | ClientError): Error {
+    this.#finished = Object.assign(error, { isProducerFinished: true })
+    return error
   }
 
   /**
@@ -176,7 +182,7 @@ export class Transactions {
   }
 
   async #begin(): Promise<void> {
-    if (this.#inDoubt !== undefined) throw this.#inDoubt
+    if (this.#finished !== undefined) throw this.#finished
     if (this.#producer.state !== 'ready') await this.#reset()
     this.#producer.begin()
   }
@@ -189,7 +195,13 @@ export class Transactions {
         if (!needsNewEpoch(error)) throw error
       })
     }
-    if (producer.state !== 'ready') await producer.open()
+    if (producer.state === 'ready') return
+    await producer.open().catch((error: unknown) => {
+      if (producer.state === 'new' || !isFencing(error)) throw error
+      const message = `a newer producer has taken the transactional ID ${this.#id}, ${FINISHED}`
+      const text = `${message}; give each running producer its own ID, and restart ${OR_REPLACE}`
+      throw this.#finish(new KafkaError((error as KafkaError).code, text))
+    })
   }
 
   async #commitOffsets(batch: Batch<unknown, unknown>, attempts: Attempt[]): Promise<void> {
