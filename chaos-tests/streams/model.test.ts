@@ -3,7 +3,9 @@
 import { seeds, shortOrLong } from '../../base/testing/test-run.ts'
 import { playModel } from './model/play.ts'
 
-const SEEDS = [47, 94, 136, 195, 243, 420, 555, 666, 777, 888, 999, 1132, 1382, 1538, 1977031524]
+const SEEDS = [
+  47, 94, 720553, 136, 195, 243, 420, 555, 666, 777, 888, 999, 1132, 1382, 1538, 1977031524,
+]
 
 describe('a random stream program', () => {
   for (const seed of [...seeds(1, 3), ...shortOrLong(SEEDS.slice(0, 3), SEEDS)]) {

@@ -257,7 +257,8 @@ export const OPERATORS: Readonly<Record<string, (stream: Numbers, context: Conte
       .filter(`${name}-some`, (value) => value % 4 > 0)
     const others = table('right').map(`${name}-mapped`, (value) => value + 1)
     const kind = (['join', 'leftJoin', 'outerJoin'] as const)[n % 3]!
-    return updatesOf(rows[kind](name, others, mix))
+    const join = (a?: number, b?: number) => (n % 4 === 0 ? picky(mix(a, b)) : mix(a, b))
+    return updatesOf(rows[kind](name, others, join))
   },
   handler: (stream, { name, later }) => {
     return stream.each(

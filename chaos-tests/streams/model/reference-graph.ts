@@ -35,6 +35,8 @@ export interface Link {
   readonly heldBack?: (eventMs: number) => number
   /** Whether `from` is a table that is only read. */
   readonly isRead?: boolean
+  /** Whether the records wait for an asynchronous call, or pass through a topic, on their way. */
+  readonly through?: 'call' | 'topic'
 }
 
 export class Vertex {
@@ -67,6 +69,14 @@ export class Vertex {
   get timedBefore(): number {
     const isTimed = (one: Vertex) => this.flow.timed.some(({ vertex }) => vertex === one)
     return Math.max(0, ...this.inputs.map(({ from }) => from.timedBefore + Number(isTimed(from))))
+  }
+
+  /** The highest number of asynchronous calls on a path that leads here from a topic. */
+  get callsBefore(): number {
+    const counts = this.inputs.map(({ from, through }) => {
+      return through === 'topic' ? 0 : from.callsBefore + Number(through === 'call')
+    })
+    return Math.max(0, ...counts)
   }
 
   isFedBy(source: Vertex): boolean {

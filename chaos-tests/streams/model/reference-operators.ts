@@ -71,7 +71,9 @@ export class Stream extends Vertex {
   }
 
   merge(other: Stream): Stream {
-    const merged = new Stream(this.flow, [{ from: this }, { from: other }])
+    // A record that also takes the way through a topic waits for that one, and not for calls.
+    const direct: Link = { from: this, ...(other.isFedBy(this) && { through: 'topic' }) }
+    const merged = new Stream(this.flow, [direct, { from: other }])
     // A record that reaches an operator both directly and through a topic takes the direct way
     // first, in a step of its own.
     const alone: Push = (...record) =>
@@ -82,15 +84,21 @@ export class Stream extends Vertex {
   }
 
   keyBy(_: string, keyOf: Change): Stream {
-    return this.pipe((out) => (key, value, timestampMs) => {
+    return this.#inFurtherStep('topic', keyOf)
+  }
+
+  #inFurtherStep(through: 'call' | 'topic', keyOf: Change): Stream {
+    const next = new Stream(this.flow, [{ from: this, through }])
+    this.take((key, value, timestampMs) => {
       const newKey = call(keyOf, value, key, { timestampMs })
-      this.flow.defer(() => this.flow.step(() => out(newKey, value, timestampMs)))
+      this.flow.defer(() => this.flow.step(() => next.push(newKey, value, timestampMs)))
     })
+    return next
   }
 
   /** The interpreter's calls return their result at once. */
-  mapAsync(name: string, change: Change): Stream {
-    return this.keyBy(name, (_, key) => key).map(change)
+  mapAsync(_: string, change: Change): Stream {
+    return this.#inFurtherStep('call', (_, key) => key).map(change)
   }
 
   to({ name }: { name: string }, keyOf: Change = (_, key) => key): void {
@@ -215,7 +223,7 @@ export class Stream extends Vertex {
   each(name: string, { ttl = Infinity, onTimer, loop }: Handler, run: Combine): Stream {
     const { flow } = this
     const own = new Vertex(flow, [{ from: this }])
-    const emitted = new Stream(flow, [{ from: own }])
+    const emitted = new Stream(flow, [{ from: own, through: 'call' }])
     const keys = new Map<
       string,
       { key: unknown; state?: unknown; setMs: number; dueMs?: number | undefined }
@@ -399,8 +407,10 @@ export class Table extends Vertex {
       joined.#follow(key, value, timestampMs)
     }
     this.flow.readTables.push(this, other)
-    this.take(update)
-    other.take(update)
+    const alone: Push = (...change) =>
+      this.flow.defer(() => this.flow.step(() => update(...change)))
+    for (const side of [this, other])
+      side.take(side.callsBefore < joined.callsBefore ? alone : update)
     return joined
   }
 
@@ -408,7 +418,7 @@ export class Table extends Vertex {
   groupBy(_: string, keyOf: (value: never) => unknown) {
     const { flow } = this
     const aggregate = (__: string, fold: Fold & { subtract: Combine }) => {
-      const sums = new Table(flow, [{ from: this }])
+      const sums = new Table(flow, [{ from: this, through: 'topic' }])
       sums.isFinal = true
       const skipped = new Map<string, true>()
       const apply = (group: unknown, before: unknown, after: unknown, timestampMs: number) => {
@@ -455,7 +465,8 @@ export class Table extends Vertex {
 
   #joinBy(other: Table, keyOf: (value: never) => unknown, join: Combine, isLeft: boolean): Table {
     const { flow } = this
-    const joined = new Table(flow, [{ from: this }, { from: other }])
+    const links = [this, other].map((from): Link => ({ from, through: 'topic' }))
+    const joined = new Table(flow, links)
     flow.readTables.push(this, other)
     const update = (key: unknown, value: unknown, row: unknown, timestampMs: number) => {
       const hasResult = value !== undefined && (isLeft || row !== undefined)

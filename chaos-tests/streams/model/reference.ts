@@ -14,6 +14,8 @@
  *    still hold back.
  * 4. A step is atomic. What it passes to `keyBy`, to a call or to a topic of its own application
  *    follows it as further steps, in order, before anything else.
+ * 5. If one table of a join follows more calls than the other, each change of the other table
+ *    reaches the join in a further step. That change therefore stands if the join fails for it.
  */
 import type { Builder } from '../../../libraries/streams/app.ts'
 import type { Flow, Timed, Vertex } from './reference-graph.ts'
@@ -195,7 +197,7 @@ export class Interpreter implements Flow {
 
   writerOf(topic: string, writer: Vertex) {
     const { inputs } = this.#sourceOf(topic).stream
-    if (!inputs.some(({ from }) => from === writer)) inputs.push({ from: writer })
+    if (!inputs.some(({ from }) => from === writer)) inputs.push({ from: writer, through: 'topic' })
     return (key: unknown, value: unknown, timestampMs: number) => {
       this.results.push({ topic, key, value, timestampMs })
       this.#undo.push(() => this.results.pop())

@@ -146,6 +146,57 @@ describe('a row that cannot be decoded', () => {
   })
 })
 
+describe('a negative price in a join with the sums of sales', () => {
+  const prices = topic('prices', { key: string, value: json<number>() })
+  const checked = (price: number) => (price < 0 ? assert.fail('a negative price') : price)
+  const CASES = [
+    { isAsync: false, isValidated: false, totals: [10, 20, 30, 30], deadCount: 1 },
+    { isAsync: true, isValidated: false, totals: [10, 10], deadCount: 3 },
+    { isAsync: true, isValidated: true, totals: [10, 20, 30, 30], deadCount: 1 },
+  ]
+  for (const { isAsync, isValidated, totals, deadCount } of CASES) {
+    const where = `${isValidated ? 'before' : 'in'} the join${isAsync ? ', with mapAsync' : ''}`
+    it(`gives ${totals} if it is rejected ${where}`, async () => {
+      const d = driver(
+        app('totals', (t) => {
+          const sales = t.stream(numbers, { deadLetter: 'dead' })
+          const rows = t.table('prices', prices, { deadLetter: 'dead' })
+          ;(isAsync ? sales.mapAsync('later', async (value) => value) : sales)
+            .reduce('sums', (a, b) => a + b)
+            .join(
+              'totals',
+              isValidated ? rows.map('valid', checked) : rows,
+              (n, p) => n * checked(p),
+            )
+            .updates({ every: 'record' })
+            .to(out)
+        }),
+      )
+      const input = [10, 1, -5, 1, 1, 10]
+      for (const [timestampMs, value] of input.entries())
+        await d.send(value === 1 ? numbers : prices, 'tea', value, { timestampMs })
+      assert.deepEqual([values(d.read(out)), d.read(dead).length], [totals, deadCount])
+    })
+  }
+})
+
+describe('the updates of an aggregation', () => {
+  for (const every of [undefined, 'record'] as const) {
+    it(`${every ? 'keep' : 'lose'} the headers of their input with every: ${every}`, async () => {
+      const count = app('count', (t) =>
+        t
+          .stream(numbers)
+          .count('n')
+          .updates(every && { every })
+          .to(out),
+      )
+      const d = driver(count)
+      await d.send(numbers, 'a', 1, { headers: [{ key: 'traceparent', value: Buffer.from('x') }] })
+      assert.equal(d.readRecords(out)[0]!.headers?.length ?? 0, every ? 1 : 0)
+    })
+  }
+})
+
 describe('a schema that transforms its values', () => {
   const schemaOf = (change: (value: number) => number) => {
     const validate = (value: unknown) => ({ value: change(value as number) })
