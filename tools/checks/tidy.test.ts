@@ -226,7 +226,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   typescript: ['tools/mutation/instrument.ts'],
   publint: ['tools/deploy/package.ts'],
   esbuild: [
-    'tools/docs/postgres.suite.ts',
+    'tools/docs/program.ts',
     'tools/mutation/bundle.ts',
     'tools/platforms/others.suite.ts',
     'tools/release/esbuild-options.ts',

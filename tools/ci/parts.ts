@@ -177,6 +177,11 @@ export const PARTS: readonly Part[] = [
     suites: /^tools\/(compat\/engines|docs\/postgres)/,
   },
   {
+    name: 'replicas',
+    description: "The manual's long-running programs as several replicas, through a long outage",
+    suites: /^tools\/docs\/replicas/,
+  },
+  {
     name: 'examples',
     description: "The printed examples on each supported Node.js version, and the manual's site",
     suites: /^tools\/docs\//,

@@ -11,6 +11,7 @@ import { skip } from '../../base/testing/skip.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { must, ROOT, run } from '../deploy/tools.ts'
 import { commandFor, type Example, printedExamples } from './examples.ts'
+import { PROBES } from './probes.ts'
 import { PRINTED_BROKER, Program, type Project } from './program.ts'
 import { followTutorial, TUTORIAL } from './tutorial.ts'
 
@@ -88,6 +89,13 @@ describe('tools/docs/examples', function () {
     tarball = join(root, name.trim())
   })
   after(() => rmSync(root, { recursive: true, force: true }))
+
+  it('leaves no long-running program out of replicas.suite.ts', () => {
+    const isLongRunning = ({ page, file }: Example) =>
+      file in SCENARIOS || page === TUTORIAL || page === 'docs/build/postgres.md'
+    const left = printedExamples().filter((one) => isLongRunning(one) && !(one.file in PROBES))
+    assert.deepEqual(left, [])
+  })
 
   for (const major of NODE_MAJORS) {
     describe(`on Node.js ${major}`, () => {

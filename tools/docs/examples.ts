@@ -36,6 +36,12 @@ export function printedExamples(): Example[] {
   return ['README.md', ...pages.sort()].flatMap(examplesOf)
 }
 
+/** Returns the first code block of a page in this language. */
+export function blockOf(page: string, language: string): string {
+  const blocks = [...readFileSync(join(ROOT, page), 'utf8').matchAll(BLOCK)]
+  return blocks.find((block) => block[1] === language)![2]!
+}
+
 function examplesOf(page: string): Example[] {
   const text = readFileSync(join(ROOT, page), 'utf8')
   const examples: Example[] = []

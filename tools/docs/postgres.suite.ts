@@ -1,14 +1,12 @@
 /**
- * Runs the guide to PostgreSQL as printed, with a real server, Debezium and three nodes. Only the
- * addresses are replaced. Each test kills its program, a node and the database under load.
+ * Runs the guide to PostgreSQL as printed, with a real server, PgBouncer, Debezium and three nodes.
+ * Only the addresses are replaced. The tests kill programs, nodes and the database under load.
  */
 import assert from 'node:assert/strict'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { transformSync } from 'esbuild'
 import { SimRandom } from '../../base/sim/random.ts'
 import { freePorts } from '../../base/testing/free-ports.ts'
-import { PROGRAM } from '../../base/testing/program.ts'
 import { SEED } from '../../base/testing/test-run.ts'
 import { until } from '../../base/testing/until.ts'
 import { type Client, connect, string, topic } from '../../libraries/client/client.ts'
@@ -16,17 +14,17 @@ import { ConnectWorker } from '../rig/connect-worker.ts'
 import { Postgres } from '../rig/postgres.ts'
 import { progress, recordsOf, repeat, untilEqual } from '../rig/results.ts'
 import { ServerGroup } from '../rig/server-group.ts'
-import { orSkip, prepareJars, run } from '../rig/toolchains.ts'
+import { orSkip, prepareJars } from '../rig/toolchains.ts'
 import { ROOT } from '../test/files.ts'
-import { printedExamples } from './examples.ts'
-import { PRINTED_BROKER, Program } from './program.ts'
+import { blockOf } from './examples.ts'
+import { Program, runCommands, scriptOf } from './program.ts'
 
-const PAGE = readFileSync(join(ROOT, 'docs/build/postgres.md'), 'utf8')
-const blockOf = (language: string) => PAGE.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!
+const PAGE = 'docs/build/postgres.md'
 const PAYMENTS = topic('payments', {
   key: { ...string, encode: (text: string) => Buffer.from(text, 'latin1') },
   value: string,
 })
+const uuidOf = ({ headers }: { headers: Readonly<Record<string, unknown>> }) => `${headers['uuid']}`
 /** A JavaScript number cannot tell the IDs after this one apart. */
 const FIRST_ID = 2n ** 62n
 const SHORT_SESSIONS = {
@@ -49,6 +47,7 @@ describe('tools/docs/postgres', function () {
   const someId = (count: number) => FIRST_ID + BigInt(random.below(count))
   const someAmount = () => `${someId(1000)}.${random.below(10)}0`
   let db: Postgres
+  let pooled: Postgres['env']
   let cluster: ServerGroup
   let client: Client
   let cwd: string
@@ -56,15 +55,14 @@ describe('tools/docs/postgres', function () {
 
   before(async function () {
     db = await orSkip(this, Postgres.create())
+    pooled = await orSkip(this, db.startPooler())
     // The folder is inside the package, so that `odradek/client` resolves by self-reference.
     mkdirSync(join(ROOT, 'dist/examples'), { recursive: true })
     cwd = mkdtempSync(join(ROOT, 'dist/examples/postgres-'))
     cluster = await ServerGroup.start({ peer: 'odradek', count: 3, properties: SHORT_SESSIONS })
     client = await connect({ brokers: cluster.bootstrap, handleSignals: false })
-    await db.query(blockOf('sql'))
-    const npx = `npx() { shift; "${process.execPath}" "${PROGRAM}" "$@" -b ${cluster.bootstrap}; }`
-    const { code, stderr } = await run('sh', ['-ec', `${npx}\n${blockOf('sh')}`])
-    assert.equal(code, 0, stderr)
+    await db.query(blockOf(PAGE, 'sql'))
+    await runCommands(blockOf(PAGE, 'sh'), cluster.bootstrap, cwd)
   })
   afterEach(async function () {
     for (const program of programs.splice(0)) {
@@ -79,12 +77,9 @@ describe('tools/docs/postgres', function () {
   })
 
   function start(file: string, env = {}, edit = (code: string) => code): Program {
-    const { code } = printedExamples().find((one) => one.file === file)!
-    // Node.js 20 cannot run TypeScript.
-    const script = file.endsWith('.mts') ? transformSync(code, { loader: 'ts' }).code : code
     const name = `${programs.length}-${file}.mjs`
-    writeFileSync(join(cwd, name), edit(script).replace(PRINTED_BROKER, cluster.bootstrap))
-    const project = { cwd, env: { ...db.env, ...env }, version: process.versions.node }
+    writeFileSync(join(cwd, name), edit(scriptOf(file, cluster.bootstrap)))
+    const project = { cwd, env: { ...pooled, ...env }, version: process.versions.node }
     programs.push(new Program(project, [process.execPath, name]))
     return programs.at(-1)!
   }
@@ -101,8 +96,68 @@ describe('tools/docs/postgres', function () {
 
   const countOf = (topic: string) => async () => (await recordsOf(client, topic)).length
 
+  const untilPublished = () => untilEqual(() => db.query('select count(*) from outbox'), ['0'])
+  const waiting = () => db.query('select count(distinct pid) from pg_locks where not granted')
+
+  it('publishes each event once and unchanged while replicas come and go', async () => {
+    const events = ['{"uuid": "own"}', '[1, 2]', '"text"', `{"id": ${FIRST_ID + 1n}}`]
+    await db.query('create table written (like outbox)')
+    const write = () =>
+      db.query(`with added as (insert into outbox (key, event)
+          select n % 7, event::jsonb
+          from generate_series(1, 50) n, unnest(array['${events.join("','")}']) event
+          returning *)
+        insert into written table added`)
+    const published = countOf('order-events')
+    // All replicas have the same host name and port. One connects without PgBouncer.
+    const serve = (env = {}) => start('outbox.mjs', { ...env, PORT: '0' })
+    const replicas = [serve(db.env), serve()]
+    {
+      await using _ = repeat(write, 20)
+      for (const end of ['pop', 'shift', 'shift', 'pop'] as const) {
+        replicas.push(serve())
+        await progress(published)
+        await progress(published)
+        const ended = replicas[end]()!
+        ended.signal('SIGTERM')
+        await until('the replica has ended', () => !ended.isRunning)
+        assert.equal(ended.exitCode, 0, ended.stderr)
+      }
+    }
+    await untilPublished()
+    const found = async () =>
+      (await recordsOf(client, 'order-events')).map(
+        ({ key, value, headers }) => `${uuidOf({ headers })}|${key}|${value}`,
+      )
+    await untilEqual(found, await db.query('select uuid, key, event from written'))
+  })
+
+  it('publishes no old event after a relay has frozen with the lock', async () => {
+    const change = (amount: number) =>
+      db.query(`insert into outbox (key, event) values ('frozen', '${amount}')`)
+    const amounts = async () =>
+      (await recordsOf(client, 'order-events')).flatMap(({ key, value }) =>
+        key === 'frozen' ? value! : [],
+      )
+    await change(1)
+    // The relay waits for this row after it has created its producer.
+    const unlock = await db.begin('select from outbox for update')
+    const frozen = start('outbox.mjs', { PORT: '0' })
+    await untilEqual(waiting, ['1'])
+    frozen.signal('SIGSTOP')
+    await unlock()
+    await change(2)
+    const other = start('outbox.mjs', { PORT: '0' })
+    await untilPublished()
+    await other.interrupt()
+    frozen.signal('SIGCONT')
+    await change(3)
+    await untilEqual(amounts, ['1', '2', '3'])
+  })
+
   it('publishes every event of the outbox, in order for each key', async () => {
     await db.query(AUDIT)
+    const earlier = new Set((await recordsOf(client, 'order-events')).map(uuidOf))
     const ports = await freePorts(2)
     const serve = (port: number) => start('outbox.mjs', { PORT: `${port}` })
     const services = ports.map(serve)
@@ -128,7 +183,6 @@ describe('tools/docs/postgres', function () {
       ports.forEach(serve)
       await progress(published)
     }
-    const untilPublished = () => untilEqual(() => db.query('select count(*) from outbox'), ['0'])
     await untilPublished()
 
     // An event that the topic rejects holds back the later ones, here a backlog of one key.
@@ -146,23 +200,11 @@ describe('tools/docs/postgres', function () {
     await limit(1_000_000)
     await untilPublished()
 
-    // A failover can make the database reuse the ID of a row that the relay is still sending.
-    const change = (amount: number) =>
-      db.query(`alter sequence outbox_id_seq restart; delete from outbox;
-        update orders set amount = ${amount} where id = 1;
-        insert into outbox (key, event) values (1, '{"amount": "${amount}"}')`)
-    for (const node of cluster.nodes) node.signal('SIGSTOP')
-    await change(8)
-    const idle = `select count(*) from pg_stat_activity
-      where query like 'select * from outbox%' and query_start > now() - interval '1s'`
-    await untilEqual(() => db.query(idle), ['0'])
-    await change(9)
-    for (const node of cluster.nodes) node.signal('SIGCONT')
-    await untilPublished()
-    const seen = new Map<string | null, { uuid: string; amount: string }[]>()
-    for (const { key, value } of await recordsOf(client, 'order-events')) {
-      const [event, earlier] = [JSON.parse(value!), seen.get(key) ?? []]
-      if (!earlier.some(({ uuid }) => uuid === event.uuid)) seen.set(key, [...earlier, event])
+    const seen = new Map<string | null, { amount: string }[]>()
+    for (const { key, value, headers } of await recordsOf(client, 'order-events')) {
+      if (earlier.has(uuidOf({ headers }))) continue
+      earlier.add(uuidOf({ headers }))
+      seen.set(key, [...(seen.get(key) ?? []), JSON.parse(value!)])
     }
     const amounts = [...seen].map(([key, all]) => [key, all.map(({ amount }) => amount)] as const)
     assert.deepEqual(
@@ -185,7 +227,7 @@ describe('tools/docs/postgres', function () {
     const { bootstrap } = cluster
     await using worker = await ConnectWorker.start({ libs, bootstrap, directory: cwd })
     const address = { 'database.hostname': db.env.PGHOST, 'database.port': db.env.PGPORT }
-    await worker.add('shop', { ...JSON.parse(blockOf('json')), ...address })
+    await worker.add('shop', { ...JSON.parse(blockOf(PAGE, 'json')), ...address })
     const program = start('details.mts')
     const change = () => `
       insert into customers values (${someId(20)}, 'Žofie ${random.below(1000)}')
@@ -241,7 +283,6 @@ describe('tools/docs/postgres', function () {
       const rejected = `select count(*) from rejected where reader = '${reader}'`
       await untilEqual(() => db.query(rejected), [`${invalidCount}`])
     }
-    const waiting = () => db.query('select count(distinct pid) from pg_locks where not granted')
     const first = start('balances.mjs')
     await pay()
     await untilExact()

@@ -4,7 +4,11 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
+import { transformSync } from 'esbuild'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { until } from '../../base/testing/until.ts'
+import { run } from '../rig/toolchains.ts'
+import { printedExamples } from './examples.ts'
 
 export const PRINTED_BROKER = 'localhost:9092'
 
@@ -12,6 +16,21 @@ export interface Project {
   readonly cwd: string
   readonly env: NodeJS.ProcessEnv
   readonly version: string
+}
+
+/** Returns a printed example for these brokers, without its types, which Node.js 20 cannot run. */
+export function scriptOf(file: string, bootstrap: string): string {
+  const { code } = printedExamples().find((one) => one.file === file)!
+  const options = { loader: 'ts', target: 'node20' } as const
+  const script = file.endsWith('.mts') ? transformSync(code, options).code : code
+  return script.replace(PRINTED_BROKER, bootstrap)
+}
+
+/** Runs printed shell commands, in which `npx odradek` reaches these brokers. */
+export async function runCommands(commands: string, bootstrap: string, cwd: string): Promise<void> {
+  const npx = `npx() { shift; "${process.execPath}" "${PROGRAM}" "$@" -b ${bootstrap}; }`
+  const { code, stderr } = await run('sh', ['-ec', `cd "$0"\n${npx}\n${commands}`, cwd])
+  assert.equal(code, 0, stderr)
 }
 
 export class Program {
@@ -23,7 +42,7 @@ export class Program {
   constructor({ cwd, env }: Project, [command, ...args]: readonly string[]) {
     const cache = { XDG_CACHE_HOME: mkdtempSync(join(cwd, 'cache-')) }
     // The program gets its own process group, because npx does not pass signals on.
-    const options = { cwd, env: { ...process.env, ...env, ...cache }, detached: true }
+    const options = { cwd, env: { ...process.env, ...cache, ...env }, detached: true }
     this.#child = spawn(command!, args, options)
     this.#closed = once(this.#child, 'close')
     for (const name of ['stdout', 'stderr'] as const) {
@@ -45,6 +64,11 @@ export class Program {
 
   get isRunning(): boolean {
     return this.#child.exitCode === null && this.#child.signalCode === null
+  }
+
+  /** Null while the program runs, or if a signal has ended it. */
+  get exitCode(): number | null {
+    return this.#child.exitCode
   }
 
   signal(name: NodeJS.Signals): void {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { chownSync, existsSync, rmSync } from 'node:fs'
+import { chownSync, existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePort } from '../../base/testing/free-ports.ts'
 import { until } from '../../base/testing/until.ts'
@@ -12,6 +12,7 @@ import { run, Unavailable } from './toolchains.ts'
 const NOBODY = 65_534
 /** PostgreSQL does not run as root. */
 const USER = process.getuid?.() === 0 ? { uid: NOBODY, gid: NOBODY } : undefined
+const PGBOUNCER = '/usr/sbin/pgbouncer'
 const PSQL_FLAGS = ['-XAtq', '-v', 'ON_ERROR_STOP=1']
 
 export class Postgres {
@@ -20,7 +21,9 @@ export class Postgres {
   readonly #bin: string
   readonly #data = temporaryDirectory('postgres')
   #server: ChildProcess | undefined
+  #pooler: ChildProcess | undefined
   readonly #quit = () => this.#server?.kill('SIGQUIT')
+  readonly #quitPooler = () => this.#pooler?.kill('SIGKILL')
 
   private constructor(bin: string, port: number) {
     this.#bin = bin
@@ -55,6 +58,31 @@ export class Postgres {
     await until('PostgreSQL has started', () => this.query('select 1').then(Boolean, () => false))
   }
 
+  /** Starts PgBouncer in transaction mode, and returns its variables. Throws Unavailable. */
+  async startPooler(): Promise<Postgres['env']> {
+    if (!existsSync(PGBOUNCER)) throw new Unavailable('because PgBouncer is not installed')
+    const env = { ...this.env, PGPORT: `${await freePort()}` }
+    const settings = [
+      '[databases]',
+      `postgres = host=${env.PGHOST} port=${this.env.PGPORT} user=${env.PGUSER}`,
+      '[pgbouncer]',
+      `listen_addr = ${env.PGHOST}`,
+      `listen_port = ${env.PGPORT}`,
+      'unix_socket_dir =',
+      'auth_type = any',
+      'pool_mode = transaction',
+      // Each transaction gets another connection, so nothing can rely on the state of a session.
+      'server_round_robin = 1',
+    ]
+    writeFileSync(join(this.#data, 'pgbouncer.ini'), `${settings.join('\n')}\n`)
+    const options = { ...USER, cwd: this.#data, stdio: 'ignore' } as const
+    this.#pooler = spawn(PGBOUNCER, ['pgbouncer.ini'], options)
+    process.on('exit', this.#quitPooler)
+    const isUp = async () => (await run(join(this.#bin, 'psql'), ['-Xc', ''], { env })).code === 0
+    await until('PgBouncer has started', isUp)
+    return env
+  }
+
   /** Ends all processes of the server without a checkpoint, so that it starts with a recovery. */
   async kill(): Promise<void> {
     if (this.#quit()) await once(this.#server!, 'exit')
@@ -82,8 +110,9 @@ export class Postgres {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    if (this.#quitPooler()) await once(this.#pooler!, 'exit')
     await this.kill()
-    process.off('exit', this.#quit)
+    process.off('exit', this.#quit).off('exit', this.#quitPooler)
     rmSync(this.#data, { recursive: true, force: true })
   }
 }
