@@ -100,6 +100,17 @@ describe('base/real/lock', () => {
     lock.release()
   })
 
+  it('is not held without its file, if a rival has removed that while it was empty', () => {
+    fail(['linkSync'], 'EPERM')
+    const writeFileSync: typeof fs.writeFileSync = (file, ...rest) => {
+      if (file !== path) ORIGINALS.writeFileSync(file, ...rest)
+    }
+    Object.assign(fs, { writeFileSync })
+    syncBuiltinESMExports()
+    assert.equal(lockFile(path), undefined)
+    assert.deepEqual(claimsOn(path), [])
+  })
+
   for (const [shortage, calls] of Object.entries(SHORTAGES)) {
     for (const leftover of Object.keys(LEFTOVERS)) {
       it(`is exclusive on a disk without ${shortage} that has ${leftover}`, function () {

@@ -60,7 +60,7 @@ let ownStart: string | undefined
 export function lockFile(path: string): DiskLock | undefined {
   const nonce = randomBytes(8).toString('hex')
   const holder: Holder = { pid: process.pid, started: startOf(process.pid), nonce }
-  let lock: DiskLock = { release: () => removeIfHeldBy(path, nonce) }
+  let lock: DiskLock | undefined = { release: () => removeIfHeldBy(path, nonce) }
   try {
     if (!writeLock(path, holder)) return undefined
   } catch (error) {
@@ -72,7 +72,7 @@ export function lockFile(path: string): DiskLock | undefined {
   try {
     isAlone = liveHolders(path).every((one) => one.nonce === nonce)
   } finally {
-    if (!isAlone) lock.release()
+    if (!isAlone) lock?.release()
   }
   return isAlone ? lock : undefined
 }
@@ -97,19 +97,21 @@ function take(path: string, create: () => void): boolean {
 }
 
 /** Holds the lock on a file system without hard links. */
-function claimAndWrite(path: string, holder: Holder): DiskLock {
+function claimAndWrite(path: string, holder: Holder): DiskLock | undefined {
   const claim = addClaim(path, nameOf(holder))
   const release = () => {
     claim.remove()
     removeIfHeldBy(path, holder.nonce)
   }
+  const text = JSON.stringify(holder)
+  let isWritten = false
   try {
-    take(path, () => writeFileSync(path, JSON.stringify(holder), { flag: 'wx' }))
-  } catch (error) {
-    release()
-    throw error
+    take(path, () => writeFileSync(path, text, { flag: 'wx' }))
+    isWritten = JSON.stringify(read(path)) === text
+  } finally {
+    if (!isWritten) release()
   }
-  return { release }
+  return isWritten ? { release } : undefined
 }
 
 /**
