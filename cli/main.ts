@@ -20,8 +20,8 @@ makeProgram(process.argv[2])
   .catch(async (error: unknown) => {
     const isExpected =
       error instanceof UserError || error instanceof ClientError || error instanceof KafkaError
-    // The message of a system error names the call and the path, which a user can act on.
-    const isBug = error instanceof Error && !isExpected && !('syscall' in error)
+    // A user can act on a system error that names a path, so it needs no stack trace.
+    const isBug = error instanceof Error && !isExpected && !('syscall' in error && 'path' in error)
     const text = isBug ? error.stack : messageOf(error)
     printStatus(`odradek: ${await withNeededAcls(String(text))}`)
     process.exitCode = exitCodeOf(error)

@@ -7,7 +7,6 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { hostPort } from '../../base/address.ts'
 import { UserError } from '../../base/errors.ts'
-import { holderOf } from '../../base/real/lock.ts'
 import { commandOf } from '../../base/shell-command.ts'
 import type { Fault } from '../../http/dev-faults.ts'
 import { PROGRAM } from '../../node/version.ts'
@@ -18,7 +17,7 @@ import {
   SUPERVISOR_VARIABLE,
 } from '../server/dev-channel.ts'
 import type { ReadyNode } from '../server/node-process.ts'
-import { nodeAt } from '../server/resource-holder.ts'
+import { nodeAt, ownerOfDirectory } from '../server/resource-holder.ts'
 import { cutsFileOf, splitFlags } from '../server/settings-file.ts'
 import { type DevSecurity, secureSettings, writeSecret } from './dev-security.ts'
 
@@ -83,13 +82,10 @@ export function expectNodes(root: string, count: number): void {
  * so a restarted node would come back with different settings.
  */
 export function expectIdle(root: string, plans: readonly DevPlan[]): void {
-  for (const { id, directory } of plans) {
-    const holder = holderOf(join(directory, '.lock'))
-    if (holder === undefined) continue
-    const state = `is already running, with node ${id} in process ${holder.pid}`
-    const instead = 'stop it, or name another directory with --data'
-    throw new UserError(`the cluster in ${root} ${state}; ${instead}`)
-  }
+  const [owner] = plans.flatMap(({ directory }) => ownerOfDirectory(directory) ?? [])
+  if (owner === undefined) return
+  const instead = 'stop it, or name another directory with --data'
+  throw new UserError(`the cluster in ${root} is already running; ${instead}. ${owner}`)
 }
 
 /**

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -92,6 +92,20 @@ describe('cli/dev/dev', () => {
     shell.kill('SIGINT')
     assert.deepEqual(await once(shell, 'exit'), [0, null])
     assert.equal(nodes.some(exists), false)
+  })
+
+  it('names a lock file that is unreadable, or whose process may be unrelated', () => {
+    const lock = join(temporary, '1', '.lock')
+    const errorsOf = (...words: string[]) =>
+      spawnSync(process.execPath, [PROGRAM, ...words], { encoding: 'utf8' }).stderr
+    const dev = ['dev', '--nodes', '1', '--data', temporary, '--port', String(port)]
+    mkdirSync(lock, { recursive: true })
+    assert.match(errorsOf(...dev), /\.lock: found a directory/)
+    rmSync(lock, { recursive: true })
+    writeFileSync(lock, JSON.stringify({ pid: process.pid, started: '', nonce: 'ab' }))
+    const advice = new RegExp(`\\.lock names process ${process.pid};.* delete the file`)
+    assert.match(errorsOf(...dev), advice)
+    assert.match(errorsOf('start', join(temporary, 'node-1.properties')), advice)
   })
 
   it('exits with 0 when it is stopped after a node was killed', async () => {

@@ -1,5 +1,6 @@
-/** Uses /proc to identify the local node that holds a port or a directory. */
+/** Identifies the process that holds a port or directory, which is usually another local node. */
 import { readdirSync, readlinkSync } from 'node:fs'
+import { join } from 'node:path'
 import { TakenPortError } from '../../base/address.ts'
 import { LockedDirectoryError, UserError } from '../../base/errors.ts'
 import { holderOf } from '../../base/real/lock.ts'
@@ -12,9 +13,17 @@ export function withOwner(error: unknown): unknown {
   if (!(error instanceof UserError)) return error
   let owner: string | undefined
   if (error instanceof TakenPortError) owner = nodeAt(error.port)
-  if (error instanceof LockedDirectoryError) owner = nodeOf(holderOf(`${error.path}/.lock`)?.pid)
+  if (error instanceof LockedDirectoryError) owner = ownerOfDirectory(error.path)
   if (owner === undefined) return error
   return new UserError(`${error.message}. ${owner}`, error.exitCode, { cause: error })
+}
+
+/** Describes the holder of a directory's lock. A node reports an unreadable lock when it starts. */
+export function ownerOfDirectory(directory: string): string | undefined {
+  const file = join(directory, '.lock')
+  const pid = attempt(() => holderOf(file))?.pid
+  if (pid === undefined) return undefined
+  return nodeOf(pid) ?? `${file} names process ${pid}; if that is not a node, delete the file.`
 }
 
 /** Describes the node listening on a port. Returns undefined if this user can see none. */
@@ -50,13 +59,14 @@ function listenerOf(port: number): string | undefined {
 /** Whether a process has one of the files open. False if access is denied or it is exiting. */
 function hasOpen(processId: string, files: ReadonlySet<string>): boolean {
   const directory = `/proc/${processId}/fd`
-  const attempt = <T>(read: () => T): T | undefined => {
-    try {
-      return read()
-    } catch {
-      return undefined
-    }
-  }
   const names = attempt(() => readdirSync(directory)) ?? []
   return names.some((name) => files.has(attempt(() => readlinkSync(`${directory}/${name}`)) ?? ''))
+}
+
+function attempt<T>(read: () => T): T | undefined {
+  try {
+    return read()
+  } catch {
+    return undefined
+  }
 }
