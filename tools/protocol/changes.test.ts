@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cp } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -8,10 +9,10 @@ import { changesBetween, factsIn } from './changes.ts'
 const TESTDATA = fileURLToPath(new URL('../../../kafka/testdata/', import.meta.url))
 
 describe('tools/protocol/changes', () => {
-  it('reports a new version and its field, but not the fields that continue in it', () => {
+  it('reports a new version and its field, but not the fields that continue in it', async () => {
     const copy = mkdtempSync(join(tmpdir(), 'odradek-protocol-'))
     try {
-      cpSync(TESTDATA, copy, { recursive: true })
+      await cp(TESTDATA, copy, { recursive: true })
       const file = join(copy, 'apis/17-SaslHandshake.json')
       const api = JSON.parse(readFileSync(file, 'utf8').replaceAll('"0-1"', '"0-2"'))
       api.request.push({ name: 'added', type: 'bool', versions: '2' })

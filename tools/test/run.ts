@@ -120,6 +120,8 @@ async function runWorker(
 function runInWorker(run: Run, worker: ChildProcess, job: Job): Promise<FileResult> {
   return new Promise((resolve) => {
     const onExit = (code: number | null, signal: string | null): void => {
+      // On Windows, the channel may still seem open, and the next file would be sent to it.
+      if (worker.connected) worker.disconnect()
       const error = `The test worker exited with ${code ?? signal}`
       const failures = [{ path: 'running the file', error }]
       resolve({ summary: { ...EMPTY_SUMMARY, failures }, cpuMs: 0 })
