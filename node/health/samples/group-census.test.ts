@@ -48,12 +48,12 @@ describe('node/health/samples/group-census', () => {
   ]
   const all = abandoned.toSpliced(2500, 0, ...notable)
 
-  async function take(reported: number, image = EMPTY_IMAGE) {
+  async function take(reported: number) {
     const world = new SimWorld(1)
     const { clock } = world.host('node').world
     const groups = { stats: () => all }
     const census = new GroupCensus(
-      { clock, groups, image: () => image },
+      { clock, groups, image: () => EMPTY_IMAGE },
       { reported, active: 1000, recent: 110 },
     )
     const result = await world.complete(census.take(), 1000)
@@ -96,7 +96,15 @@ describe('node/health/samples/group-census', () => {
     for (const name of ['socket-*', 'furthest-*']) {
       configs.set(configKey(RESOURCE.group, name), new Map([['lag.max.wait.ms', '-1']]))
     }
-    const { watched } = await take(100, { ...EMPTY_IMAGE, configs: configs.finish() })
-    for (const name of ['active', 'only-reader', 'just-stopped']) assert.ok(watched.has(name), name)
+    const image = { ...EMPTY_IMAGE, configs: configs.finish() }
+    const ahead = { ...groupOf('ahead', 'chat', 10, 0), memberCount: 1 }
+    const world = new SimWorld(1)
+    const deps = { clock: world.host('node').world.clock, image: () => image }
+    const census = new GroupCensus(
+      { ...deps, groups: { stats: () => [...all, ahead] } },
+      { reported: 100, active: 1000, recent: 110 },
+    )
+    const { watched } = await world.complete(census.take(), 1000)
+    for (const name of ['active', 'ahead', 'just-stopped']) assert.ok(watched.has(name), name)
   })
 })
