@@ -2,11 +2,13 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { commandOf } from './shell-command.ts'
 import { SimRandom } from './sim/random.ts'
+import { skip } from './testing/skip.ts'
 import { skipWithout } from './testing/skip-without.ts'
 import { SEED } from './testing/test-run.ts'
 
 describe('base/shell-command', () => {
   it('passes any word through a shell unchanged', function () {
+    if (process.platform === 'win32') skip(this, 'Windows has no POSIX shell')
     skipWithout(this, 'sh')
     const random = new SimRandom(String(SEED))
     const parts = [...' ;&|\'"`$\\!*?~#=(){}[]-é', 'C:\\', 'echo']
@@ -17,11 +19,16 @@ describe('base/shell-command', () => {
     assert.deepEqual(output.split('\n').slice(0, -1), words)
   })
 
-  it('uses double quotes for paths and names, which cmd.exe needs', () => {
-    for (const word of ['three\\node-2.properties', 'C:\\Zoë M\\a', 'my group', 'é', 'a&b']) {
-      assert.equal(commandOf('odradek start', [word]), `odradek start "${word}"`)
-    }
-  })
+  for (const [value, mark] of Object.entries({ win32: '"', linux: "'", darwin: "'" })) {
+    it(`quotes paths and names with ${mark} on ${value}`, () => {
+      const words = ['three\\node-2.properties', '\\\\host\\Zoë M\\a', 'my app; echo #', 'a&b']
+      const own = Object.getOwnPropertyDescriptor(process, 'platform')!
+      Object.defineProperty(process, 'platform', { value })
+      const command = commandOf('odradek start', words)
+      Object.defineProperty(process, 'platform', own)
+      assert.equal(command, `odradek start ${words.map((word) => mark + word + mark).join(' ')}`)
+    })
+  }
 
   it('does not let a name pose as an option or start another line', () => {
     assert.equal(

@@ -1,11 +1,11 @@
 /** Builds the commands that Odradek prints. Names come from clients, and users paste commands. */
 
-/** Quotes a word for a POSIX shell. It prefers double quotes, because cmd.exe knows no others. */
+/** Quotes a word. Only Windows gets double quotes, which cmd.exe needs, but JSON would escape. */
 function quote(word: string): string {
   if (/^[\w@%+:,./-][\w@%+=:,./-]*$/.test(word)) return word
-  // PowerShell also ends a string at a typographic quote.
-  const isLiteral = !/["“”„$`!]|\\(\\|$)/.test(word)
-  return isLiteral ? `"${word}"` : `'${word.replaceAll("'", `'\\''`)}'`
+  // PowerShell and Git Bash interpret these characters within double quotes.
+  const isForWindows = globalThis.process?.platform === 'win32' && !/["“”„$`!]|\\$/.test(word)
+  return isForWindows ? `"${word}"` : `'${word.replaceAll("'", `'\\''`)}'`
 }
 
 /**

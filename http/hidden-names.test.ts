@@ -94,6 +94,9 @@ describe('http: names that ACLs hide', () => {
       'pauseQueue',
       request,
     )
-    assert.match(command, /^odradek queue pause hr.layoffs "--group=layoffs; echo second" -b /)
+    assert.match(
+      command,
+      /^odradek queue pause hr.layoffs ['"]--group=layoffs; echo second['"] -b /,
+    )
   })
 })

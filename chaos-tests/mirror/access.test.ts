@@ -225,7 +225,10 @@ describe('chaos-tests/mirror: copied permissions', () => {
       await pair.here.create('salaries')
       await pair.here.transactional('payroll')
       const plan = await runCommand(pair, { command: 'create' })
-      assert.match(plan, /warning: .*odradek acl allow write --user=bob "--transactional-id=\*"/)
+      assert.match(
+        plan,
+        /warning: .*odradek acl allow write --user=bob ['"]--transactional-id=\*['"]/,
+      )
       await assertAcls(pair, [])
     }))
 
