@@ -81,7 +81,7 @@ describe('forwarded messages', () => {
     )
     assert.throws(
       () => encodeRequest(raised, { ...HEARTBEAT, added: 1 }, 5),
-      refuses('unsupported', /added .*odradek\.version/),
+      refuses('unsupported', /version 2: added .*cluster finalize/),
     )
   })
 

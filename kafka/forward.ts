@@ -51,7 +51,9 @@ export function encodeRequest<Q extends Struct, S extends Struct>(
     api.requestCodec(version).write(writer, request)
   } catch (cause) {
     if (!(cause instanceof WireError) || version === api.versions[1]) throw cause
-    const message = `${api.name}: ${cause.message}; upgrade all nodes, and raise odradek.version`
+    const message =
+      `The nodes forward ${api.name} in version ${version}: ${cause.message}. ` +
+      'If an upgrade is in progress, complete it and run `odradek cluster finalize`.'
     throw new ForwardError('unsupported', message, { cause })
   }
   return finish(writer, `${api.name} request`)

@@ -3,8 +3,9 @@ import assert from 'node:assert/strict'
 import type { Network } from '../../base/network.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
+import { freePorts } from '../../base/testing/free-ports.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
-import { WrongNodeError } from '../../libraries/client/errors.ts'
+import { ClientError, WrongNodeError } from '../../libraries/client/errors.ts'
 import { splitAddress } from '../../libraries/client/nodes.ts'
 import { startCluster, type TestCluster } from '../../testing/cluster.ts'
 
@@ -48,11 +49,30 @@ describe('a client whose addresses are reused', () => {
     })
   }
 
+  it('stays with its cluster while any of its nodes responds', async () => {
+    const nowhere = (await freePorts(1))[0]!
+    for (const survivor of portsOf(ours)) {
+      const bootstrap = [...client.options.bootstrap, other.bootstrap]
+      const mixed = new Cluster(client.deps, { ...client.options, bootstrap })
+      try {
+        redirects.clear()
+        const { clusterId } = await mixed.metadata([])
+        for (const port of portsOf(ours)) if (port !== survivor) redirects.set(port, nowhere)
+        for (let round = 0; round < 5; round++) {
+          ;(await mixed.any()).abort(new ClientError('closed', 'the node restarts'))
+          assert.equal((await mixed.metadata([])).clusterId, clusterId)
+        }
+      } finally {
+        await mixed.close()
+      }
+    }
+  })
+
   it('follows its bootstrap addresses once they all lead to a new cluster', async () => {
     const { clusterId } = await client.metadata([])
     const connection = await client.any()
     for (const port of portsOf(ours)) redirects.set(port, portsOf(other)[0]!)
-    connection.abort(new WrongNodeError('closed', 'the cluster has been replaced'))
+    connection.abort(new ClientError('closed', 'the cluster has been replaced'))
     assert.notEqual((await client.metadata([])).clusterId, clusterId)
   })
 })

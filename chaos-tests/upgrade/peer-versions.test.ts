@@ -9,16 +9,27 @@ import { PREVIOUS_RELEASE } from '../../tools/rig/releases.ts'
 const levelsUpTo = (highest: number): number[] => Array.from({ length: highest + 1 }, (_, at) => at)
 const namesIn = (table: PeerVersions): string[] => Object.values(table).flatMap(Object.keys)
 
+const read = (path: string): string =>
+  readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
+
 describe('the API versions between nodes', () => {
+  const recorded = read(`chaos-tests/upgrade/peer-versions/${PREVIOUS_RELEASE.name}.json`)
+  const { highestLevel, table } = JSON.parse(recorded)
+
   it(`are those of ${PREVIOUS_RELEASE.name}, at each level that it supports`, () => {
-    const path = `../../../chaos-tests/upgrade/peer-versions/${PREVIOUS_RELEASE.name}.json`
-    const { highestLevel, table } = JSON.parse(readFileSync(new URL(path, import.meta.url), 'utf8'))
     for (const name of [...namesIn(table), ...namesIn(PEER_VERSIONS)]) {
       for (const level of levelsUpTo(highestLevel)) {
         const advice = `${name} has changed at level ${level}; raise it at ${highestLevel + 1}`
         assert.equal(peerVersionOf(name, level), peerVersionOf(name, level, table), advice)
       }
     }
+  })
+
+  it('have no new level while the upgrade guide promises a rollback after finalizing', () => {
+    const isPromised = /after you\s+have finalized the upgrade/.test(
+      read('docs/operate/upgrade.md'),
+    )
+    assert.ok(!isPromised || RECORDS_VERSION === highestLevel, 'rewrite its section "Roll back"')
   })
 
   it('are served by this release, at each level that it supports', () => {

@@ -134,7 +134,10 @@ const KAFKA_TOPIC_SETTINGS: readonly TopicSetting[] = [
   int('max.decompressed.message.bytes', 2_147_483_639, between(1, 2_147_483_639), {
     level: 0,
     broker: 'max.decompressed.message.bytes',
-  }).hasNoEffect('a batch may decompress to 32 MiB plus twice `max.message.bytes`.'),
+  }).hasNoEffect(
+    'a record has no limit of its own; its batch may ' +
+      'decompress to 32 MiB plus twice `max.message.bytes`.',
+  ),
   bool('remote.log.copy.disable', false, null, { level: 0 }).is(
     'Whether a tiered topic uploads no more records. Those in its tier stay readable.',
   ),

@@ -7,6 +7,7 @@
 import { hostPort } from '../../base/address.ts'
 import { ScramKeys } from '../../base/security/scram-client.ts'
 import { TokenSourceError } from '../../base/security/token-source.ts'
+import { metadata } from '../../base/wire/messages/03-metadata.ts'
 import { certificateProblem } from './certificate-problem.ts'
 import {
   BrokerConnection,
@@ -121,6 +122,7 @@ export class Nodes {
     const candidates = this.#candidates(exceptId)
     const lastAt = candidates.length - 1
     let slow: string | undefined
+    let isReplaced = false
     for (const [at, address] of candidates.entries()) {
       // There is no retry if no node has ever responded, so the last one gets the full timeout.
       const isLastTry = !this.wasReached && at >= lastAt
@@ -134,15 +136,18 @@ export class Nodes {
         if (this.#isClosed || (error as Error).cause instanceof TokenSourceError) throw error
         const code = error instanceof ClientError ? error.code : undefined
         if (code === 'timeout') slow ??= address
-        // If no known node is left, the client starts over from its bootstrap addresses.
-        if (error instanceof WrongNodeError && this.#options.bootstrap.includes(address)) {
-          candidates.push(address)
-        }
+        isReplaced ||= error instanceof WrongNodeError && this.#options.bootstrap.includes(address)
         // If the last one is down, a node that was merely slow gets the full timeout instead.
         if (isLastTry && at === lastAt && code === 'unreachable' && slow) candidates.push(slow)
         // The failure of a node that is listening says more than a refused connection.
         if (last === undefined || code !== 'unreachable' || certificateProblem(error)) last = error
       }
+    }
+    // Only when none of its nodes is left does a client follow its bootstrap addresses elsewhere.
+    if (isReplaced && exceptId === undefined) {
+      this.#clusterId = null
+      this.#addresses.clear()
+      return await this.any()
     }
     const where = this.#options.bootstrap.join(', ')
     throw new NoBrokerError('unreachable', `no broker is reachable at ${where}`, { cause: last })
@@ -300,15 +305,26 @@ export class Nodes {
         onResponse: this.#options.onResponse,
       })
       this.timed(startMs)
+      if (nodeId === undefined) await this.#expectSameCluster(connection, timeoutMs)
       this.wasReached = true
       this.#checksIdentity = connection.checksIdentity
       return connection
     } catch (error) {
-      // The next metadata has the node's new address.
-      if (error instanceof WrongNodeError && this.#addresses.get(nodeId!) === address) {
-        this.#addresses.delete(nodeId!)
-      }
       this.#fail(address)
+      throw error
+    }
+  }
+
+  /** Checks a bootstrap address that belongs to no known node, which ApiVersions cannot do. */
+  async #expectSameCluster(connection: BrokerConnection, timeoutMs: number): Promise<void> {
+    const ours = this.#clusterId
+    if (ours === null) return
+    try {
+      const { clusterId } = await connection.request(metadata, { topics: [] }, timeoutMs)
+      if (clusterId === null || clusterId === ours) return
+      throw new WrongNodeError('unreachable', `${connection.address} leads to another cluster`)
+    } catch (error) {
+      connection.close()
       throw error
     }
   }
