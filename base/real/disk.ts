@@ -407,7 +407,9 @@ function makePath(path: string): void {
       throw new StorageError('ENOTDIR', path, 'makeDirectory', { cause: error })
     }
     const parent = dirname(path)
-    if (code !== 'ENOENT' || parent === path || fs.existsSync(parent)) throw error
+    // Windows also reports ENOENT if the parent is a file.
+    const hasParent = fs.existsSync(parent) && fs.statSync(parent).isDirectory()
+    if (code !== 'ENOENT' || parent === path || hasParent) throw error
     makePath(parent)
     makePath(path)
   }

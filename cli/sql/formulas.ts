@@ -1,5 +1,6 @@
 /** Finds the text in CSV that a spreadsheet would run as a formula. */
-import { createReadStream, statSync } from 'node:fs'
+import { statSync } from 'node:fs'
+import { open } from 'node:fs/promises'
 import { endOf, type Token } from './tokens.ts'
 
 const NUMBER = String.raw`[+-][ .]?\d[\d., ]*(?:[eE][+-]?\d+|%)?`
@@ -38,7 +39,9 @@ export async function copyWarnings(statement: readonly Token[]): Promise<string[
 
 async function hasFormula(path: string): Promise<boolean> {
   let text = '\n'
-  for await (const chunk of createReadStream(path, 'latin1')) {
+  // On Windows, the next statement cannot replace the file until it is closed.
+  await using file = await open(path)
+  for await (const chunk of file.createReadStream({ encoding: 'latin1' })) {
     text = text.slice(-OVERLAP_LENGTH) + chunk
     if (FORMULA_CELL.test(text)) return true
   }
