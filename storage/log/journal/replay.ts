@@ -92,7 +92,7 @@ export function readJournal(
   if (isUsable && contents.isIncomplete && contents.entries.length === 0)
     return readJournal(disk, directory, logs, { ...lastRun, wasClean: true })
   if (problem !== undefined) contents.isIncomplete = true
-  const released = new Set(manifest?.released)
+  const released = new Set(isUsable ? manifest.released : [])
   const entries = new Map<string, Entry[]>(logs.map((name) => [name, []]))
   const orphans = new Map<string, Entry[]>()
   for (const entry of contents.entries) {

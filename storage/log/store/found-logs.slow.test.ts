@@ -253,6 +253,16 @@ describe('storage/log/store/found-logs: copies', () => {
     }
   })
 
+  it('starts although it may not read a quarantined folder', async () => {
+    const bench = await filled(9)
+    await bench.complete(bench.store.quarantine('t', 0))
+    await bench.stop()
+    bench.disk.fault = (_operation, path) => (path.includes('-stray/') ? 'EACCES' : undefined)
+    await bench.start()
+    assert.deepEqual((await bench.create()).integrity.doubts, [])
+    await bench.stop()
+  })
+
   it('prefers the rank from its owner to comparing log ends', async () => {
     const bench = await twice(7, 5, 1)
     await bench.start([A, B], ({ parent }) => [parent === A ? 1 : 0])

@@ -9,10 +9,11 @@
 
 import { assert } from '../../../base/assert.ts'
 import type { Disk } from '../../../base/disk.ts'
-import { isShortage, StorageError } from '../../../base/errors.ts'
+import { isShortage } from '../../../base/errors.ts'
 import { groupBy } from '../../../base/group-by.ts'
 import { LEADER_EPOCHS, readChecked, readTopicIdFile } from '../files/checkpoints.ts'
 import { removedStem } from '../files/names.ts'
+import { ignoreStorageError } from '../shortage.ts'
 import { LeaderEpochs } from '../state/leader-epochs.ts'
 import { directoryOf, type LogDirectory, type StoreContext } from './log-directory.ts'
 import type { ListedLog } from './log-opener.ts'
@@ -159,9 +160,14 @@ export function ignoreShortage(error: unknown): void {
 /** Matches a file whose name was durable but whose content was not: it is empty or all zeros. */
 const NEVER_WRITTEN = /^\0*$/
 
-/** Whether a folder, of a log or in quarantine, has no topic ID. Throws StorageError. */
+/** Whether a folder, of a log or in quarantine, is known to have no topic ID. */
 export function lacksTopicId(disk: Disk, path: string): boolean {
-  return NEVER_WRITTEN.test(readTopicIdFile(disk, path) ?? '')
+  try {
+    return NEVER_WRITTEN.test(readTopicIdFile(disk, path) ?? '')
+  } catch (error) {
+    ignoreStorageError(error)
+    return false
+  }
 }
 
 /**
@@ -181,7 +187,7 @@ export function mayHaveRecords(disk: Disk, path: string): boolean {
     const segments = disk.list(path).filter(({ name }) => name.endsWith('.log'))
     return segments.some(({ name }) => disk.sizeOf(`${path}/${name}`) > 0)
   } catch (error) {
-    if (!(error instanceof StorageError)) throw error
+    ignoreStorageError(error)
     return true
   }
 }
