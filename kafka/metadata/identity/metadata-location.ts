@@ -207,7 +207,9 @@ export async function rejectUnidentifiedDirectories(
     const lines = await linesFor(directory, { ...options, nodeId, named, directories })
     throw new UserError(
       `${directory} has logs but no ${META_PROPERTIES} to identify their owner: restore the file` +
-        (lines === undefined ? ' from a backup' : `; for node ${nodeId} its lines are ${lines}`),
+        (lines === undefined
+          ? ' from a backup or, if the directory is new, start the node once while it is empty'
+          : `; for node ${nodeId} its lines are ${lines}`),
     )
   }
 }

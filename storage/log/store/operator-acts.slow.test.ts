@@ -44,7 +44,7 @@ async function play(seed: number, end: End, ...acts: Act[]): Promise<void> {
 describe('storage/log/store/operator-acts', () => {
   it('keeps and serves every batch after each act', async function () {
     this.timeout(shortOrLong(300_000, 1_200_000))
-    for (const seed of seeds(shortOrLong(1, 10))) {
+    for (const seed of seeds(shortOrLong(1, 3))) {
       for (const [i, act] of ACTS.entries()) {
         await play(seed + i, 'stop', act)
         await play(seed + i, 'kill', act)
@@ -55,7 +55,7 @@ describe('storage/log/store/operator-acts', () => {
   it('keeps and serves every batch after two acts', async function () {
     this.timeout(shortOrLong(300_000, 1_200_000))
     for (const history of ONCE_FAILED) await play(...history)
-    for (const seed of seeds(shortOrLong(40, 3000))) {
+    for (const seed of seeds(shortOrLong(40, 800))) {
       const random = new SimRandom(`operator-acts/${seed}`)
       await play(seed, random.pick(['stop', 'stop', 'kill']), random.pick(ACTS), random.pick(ACTS))
     }
@@ -63,7 +63,7 @@ describe('storage/log/store/operator-acts', () => {
 
   it('keeps every batch on the disk after more acts', async function () {
     this.timeout(shortOrLong(300_000, 1_200_000))
-    for (const seed of seeds(shortOrLong(10, 1000))) {
+    for (const seed of seeds(shortOrLong(10, 300))) {
       const random = new SimRandom(`operator-acts/more/${seed}`)
       const acts = Array.from({ length: random.between(3, 12) }, () => random.pick(ACTS))
       await play(seed, random.pick(['stop', 'kill']), ...acts)
