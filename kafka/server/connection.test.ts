@@ -252,7 +252,7 @@ describe('kafka/server/connection', () => {
           assert.equal(fixture.logger.lines.length, 1)
           assert.match(lastLine()!.message, message)
           client.connection.finish()
-          assert.equal(fixture.server.probe.closedBy('malformed'), 1)
+          assert.equal(fixture.closedBy('malformed'), 1)
           const other = fixture.client()
           other.connection.send(whole())
           fixture.clock.endTurn()
@@ -325,7 +325,7 @@ describe('kafka/server/connection', () => {
         assert.match(lastLine()!.message, /unsupported API/)
         client.connection.finish()
       }
-      assert.equal(fixture.server.probe.closedBy('unsupported'), unknown.length)
+      assert.equal(fixture.closedBy('unsupported'), unknown.length)
     })
   })
 
@@ -481,7 +481,7 @@ describe('kafka/server/connection', () => {
       client.connection.finish()
       fixture.clock.endTurn()
       assert.equal(memory.usedBytes, before)
-      assert.equal(fixture.server.probe.closedBy('stalled'), 1)
+      assert.equal(fixture.closedBy('stalled'), 1)
     })
 
     it('keeps response buffers until they have been sent', () => {
@@ -521,7 +521,7 @@ describe('kafka/server/connection', () => {
       assert.equal(client.connection.isDestroyed, true)
       assert.equal(waiting.connection.isDestroyed, false)
       client.connection.finish()
-      assert.equal(fixture.server.probe.closedBy('idle'), 1)
+      assert.equal(fixture.closedBy('idle'), 1)
     })
 
     it('rejects connections beyond the limits', async () => {
@@ -535,7 +535,7 @@ describe('kafka/server/connection', () => {
       )
       b!.finish()
       assert.equal(fixture.client('127.0.0.1').connection.isDestroyed, false)
-      assert.equal(fixture.server.probe.closedBy('limit'), 2)
+      assert.equal(fixture.closedBy('limit'), 2)
     })
 
     it('rejects connections that would take the file descriptors of the logs', async () => {
@@ -615,7 +615,7 @@ describe('kafka/server/connection', () => {
       assert.equal(client.connection.writes, 0)
       assert.equal(fixture.server.memory.usedBytes, before)
       assert.equal(fixture.server.probe.inFlight, 0)
-      assert.equal(fixture.server.probe.closedBy('broken'), 1)
+      assert.equal(fixture.closedBy('broken'), 1)
     })
 
     it('wrong UTF-8, counts beyond the end and a million tagged fields', () => {
@@ -683,7 +683,7 @@ describe('kafka/server/connection', () => {
           all.flatMap((one, at) => (one === 'slow' || one === 'fetch' ? [] : [at])),
         )
         const { connectionCount, probe } = fixture.server
-        assert.deepEqual([connectionCount, probe.inFlight, probe.closedBy('client')], [0, 0, 1])
+        assert.deepEqual([connectionCount, probe.inFlight, fixture.closedBy('client')], [0, 0, 1])
         assert.equal(client.connection.writes, writes)
       })
       await fc.assert(property, { numRuns: 100 })
@@ -753,7 +753,7 @@ describe('kafka/server/connection', () => {
       client.connection.finish()
       assert.equal(probe.softwareConnections.size, 0)
       assert.equal(probe.openConnections.get('PLAINTEXT'), 0)
-      assert.equal(probe.closedBy('client'), 1)
+      assert.equal(fixture.closedBy('client'), 1)
     })
   })
 

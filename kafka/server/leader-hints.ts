@@ -3,12 +3,19 @@
  * broker, so that it can switch without a Metadata request (KIP-951).
  */
 
-import { unsignedVarintBytes } from '../../base/bytes.ts'
-import type { DataPort, NodeEndpoint, TopicPort } from '../broker.ts'
+import { compile } from '../../base/wire/compile.ts'
+import { produce } from '../../base/wire/messages/00-produce.ts'
+import { struct } from '../../base/wire/schema.ts'
+import type { DataPort, TopicPort } from '../broker.ts'
 import type { ResponseWriter } from './response-writer.ts'
 
 /** Leader ID (int32), leader epoch (int32) and an empty tagged field section. */
 const LEADER_BYTES = 9
+/** The tagged fields that end a response are the same for Produce and Fetch. */
+const ENDPOINTS = compile(struct({ nodeEndpoints: produce.response.fields.nodeEndpoints }), {
+  version: 10,
+  isFlexible: true,
+})
 
 export class LeaderHints {
   readonly #data: DataPort
@@ -45,36 +52,12 @@ export class LeaderHints {
 
   /** Writes the response's final tagged fields, with the leaders' endpoints, if any, as tag 0. */
   writeEndpoints(writer: ResponseWriter, listener: string): void {
-    const endpoints: NodeEndpoint[] = []
-    for (const nodeId of this.#nodes) {
-      const endpoint = this.#data.endpoint(nodeId, listener)
-      if (endpoint !== undefined) endpoints.push(endpoint)
-    }
-    if (endpoints.length === 0) {
+    if (this.#nodes.length === 0) {
       writer.int8(0)
       return
     }
-    let sizeBytes = unsignedVarintBytes(endpoints.length + 1)
-    for (const endpoint of endpoints) sizeBytes += endpointBytes(endpoint)
-    writer.int8(1)
-    writer.int8(0)
-    writer.uvarint(sizeBytes)
-    writer.uvarint(endpoints.length + 1)
-    for (const { nodeId, host, port, rack } of endpoints) {
-      writer.int32(nodeId)
-      writer.string(host, true)
-      writer.int32(port)
-      writer.nullableString(rack, true)
-      writer.int8(0)
-    }
+    const nodeEndpoints = this.#nodes.flatMap((id) => this.#data.endpoint(id, listener) ?? [])
+    const bytes = ENDPOINTS.encode({ nodeEndpoints })
+    writer.bytes(bytes, 0, bytes.length)
   }
-}
-
-function endpointBytes({ host, rack }: NodeEndpoint): number {
-  return 4 + textBytes(host) + 4 + (rack === null ? 1 : textBytes(rack)) + 1
-}
-
-function textBytes(text: string): number {
-  const length = Buffer.byteLength(text)
-  return unsignedVarintBytes(length + 1) + length
 }

@@ -123,13 +123,6 @@ export class ServerProbe {
     increment(reasons, reason)
   }
 
-  /** Returns the number of connections closed for this reason on all listeners. */
-  closedBy(reason: CloseReason): number {
-    let count = 0
-    for (const reasons of this.closedConnections.values()) count += reasons.get(reason) ?? 0
-    return count
-  }
-
   /** Returns the key under which the connection is counted, to pass to `onSoftwareGone`. */
   onSoftware(name: string, version: string): string {
     const kind = `${name} ${version}`

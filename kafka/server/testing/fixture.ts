@@ -16,6 +16,7 @@ import { fetch } from '../../api/01-fetch.ts'
 import type { Api } from '../../api/define.ts'
 import type { Broker, DataPort, NodeEndpoint, TopicPort } from '../../broker.ts'
 import { KafkaServer } from '../listener.ts'
+import type { CloseReason } from '../managed-connection.ts'
 import type { ServerOptions } from '../options.ts'
 import { FakeClock } from './fake-clock.ts'
 import { type FakeConnection, FakeNetwork } from './fake-network.ts'
@@ -125,6 +126,12 @@ export class Fixture {
 
   async start(): Promise<void> {
     await this.server.listen('PLAINTEXT', '127.0.0.1', 9092)
+  }
+
+  /** Returns the number of connections closed for this reason on all listeners. */
+  closedBy(reason: CloseReason): number {
+    const listeners = [...this.server.probe.closedConnections.values()]
+    return listeners.reduce((count, reasons) => count + (reasons.get(reason) ?? 0), 0)
   }
 
   client(remoteAddress?: string, certificate?: Buffer): Client {
