@@ -132,29 +132,6 @@ describe('tools/docs/postgres', function () {
     await untilEqual(found, await db.query('select uuid, key, event from written'))
   })
 
-  it('publishes no old event after a relay has frozen with the lock', async () => {
-    const change = (amount: number) =>
-      db.query(`insert into outbox (key, event) values ('frozen', '${amount}')`)
-    const amounts = async () =>
-      (await recordsOf(client, 'order-events')).flatMap(({ key, value }) =>
-        key === 'frozen' ? value! : [],
-      )
-    await change(1)
-    // The relay waits for this row after it has created its producer.
-    const unlock = await db.begin('select from outbox for update')
-    const frozen = start('outbox.mjs', { PORT: '0' })
-    await untilEqual(waiting, ['1'])
-    frozen.signal('SIGSTOP')
-    await unlock()
-    await change(2)
-    const other = start('outbox.mjs', { PORT: '0' })
-    await untilPublished()
-    await other.interrupt()
-    frozen.signal('SIGCONT')
-    await change(3)
-    await untilEqual(amounts, ['1', '2', '3'])
-  })
-
   it('publishes every event of the outbox, in order for each key', async () => {
     await db.query(AUDIT)
     const earlier = new Set((await recordsOf(client, 'order-events')).map(uuidOf))
@@ -217,6 +194,37 @@ describe('tools/docs/postgres', function () {
       await db.query('select id, amount from orders order by id'),
     )
   })
+
+  for (const [key, paddingCount] of [
+    ['idle', 0],
+    ['receiving', 300],
+  ] as const) {
+    it(`publishes no old event after a relay has frozen with the lock while ${key}`, async () => {
+      const change = (amount: number) =>
+        db.query(`insert into outbox (key, event) values ('${key}', '${amount}')`)
+      const amounts = async () =>
+        (await recordsOf(client, 'order-events')).flatMap((one) =>
+          one.key === key ? one.value! : [],
+        )
+      await change(1)
+      // PostgreSQL is not idle while it sends more rows than the sockets can buffer.
+      await db.query(`insert into outbox (key, event)
+        select 'padding', to_jsonb(repeat('x', 90000)) from generate_series(1, ${paddingCount})`)
+      // The relay waits for this row after it has created its producer.
+      const unlock = await db.begin('select from outbox for update')
+      const frozen = start('outbox.mjs', { PORT: '0' })
+      await untilEqual(waiting, ['1'])
+      frozen.signal('SIGSTOP')
+      await unlock()
+      await change(2)
+      const other = start('outbox.mjs', { PORT: '0' })
+      await untilPublished()
+      await other.interrupt()
+      frozen.signal('SIGCONT')
+      await change(3)
+      await untilEqual(amounts, ['1', '2', '3'])
+    })
+  }
 
   it("keeps the join of Debezium's tables equal to that of the database", async function () {
     const libs = await orSkip(this, prepareJars('engines/debezium/pom.xml'))
