@@ -182,6 +182,26 @@ describe('an application', () => {
     })
   })
 
+  it('does not take the length of an outage for the time that a commit needs', async () => {
+    await Site.play('outage', async (site) => {
+      await create(site, 1)
+      await site.write('orders', rowsOf(5))
+      site.produceDelayMs = 5000
+      await site.start('a', () => app('outage', (t) => t.stream(orders).to(out)))
+      await site.runFor(2000)
+      site.all.kill(1)
+      await site.runFor(150_000)
+      await site.all.start(1)
+      await assertFound(site, 5)
+      // The open transaction of a crashed instance can block the others for this long.
+      const extended = site.events.filter(({ event }) => event === 'streams.commit_timed_out')
+      assert.deepEqual(
+        extended.map((one) => one['timeoutMs']),
+        [20_000],
+      )
+    })
+  })
+
   it('is not slowed down by a long commit interval', async () => {
     await Site.play('interval', async (site) => {
       await create(site, 1)

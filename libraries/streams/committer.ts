@@ -221,8 +221,7 @@ export class ExactlyOnce implements Committer {
         cause,
       })
     }
-    const timeoutMs = Math.min(2 * Math.max(this.#timeoutMs, tookMs), TRANSACTION_TIMEOUT_MS_MAX)
-    this.#timeoutMs = Math.ceil(timeoutMs / 1000) * 1000
+    this.#timeoutMs *= 2
     this.#run.options.log(`${text}; retrying with a timeout of ${this.#timeoutMs / 1000} s`, {
       event: 'streams.commit_timed_out',
       durationMs: Math.round(tookMs),
