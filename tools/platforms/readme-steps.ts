@@ -60,7 +60,7 @@ export class ReadmeSteps {
   async #startDev(odradek = this.#project().odradek): Promise<void> {
     const project = this.#project()
     this.#dev = project.start(`${odradek} dev --port ${project.port} --set ${SETTINGS.join(' ')}`)
-    await this.#dev.until(/ready in/)
+    await this.#dev.until(/ready in \d/)
   }
 
   dev(): void {
