@@ -97,7 +97,7 @@ describe('cli/dev/dev', () => {
   it('names a lock file that is unreadable, or whose process may be unrelated', () => {
     const lock = join(temporary, '1', '.lock')
     const errorsOf = (...words: string[]) =>
-      spawnSync(process.execPath, [PROGRAM, ...words], { encoding: 'utf8' }).stderr
+      spawnSync(process.execPath, [PROGRAM, ...words], { encoding: 'utf8', timeout: 60_000 }).stderr
     const dev = ['dev', '--nodes', '1', '--data', temporary, '--port', String(port)]
     mkdirSync(lock, { recursive: true })
     assert.match(errorsOf(...dev), /\.lock: found a directory/)
