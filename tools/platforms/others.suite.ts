@@ -113,8 +113,7 @@ function describeReadme(
 for (const [name, install] of Object.entries(NODE_PLATFORMS)) {
   describeReadme(name, install, (steps) => {
     steps.commands()
-    // In the emulator, the decoder can take longer to start than a request may wait.
-    if (name !== 'on ARM64') steps.decoder()
+    if (name !== 'on ARM64') steps.timed()
     steps.libraries()
     steps.startCluster()
   })

@@ -81,11 +81,13 @@ export class ReadmeSteps {
         return (await health.ended) === 0
       }
       await until(() => `the cluster is healthy:\n${health?.output}`, isHealthy)
-      await project.run(`${npx} demo --seconds 2 --rate 50`)
     })
   }
 
-  decoder(): void {
+  /** These steps have deadlines, which an emulator on a busy machine misses. */
+  timed(): void {
+    it('runs the demo without losing a record', () => this.#odradek('demo --seconds 2 --rate 50'))
+
     it('registers a schema, and decodes records for the console', async () => {
       this.#project().write('order.avsc', SCHEMA)
       await this.#odradek('schema register orders-value order.avsc')

@@ -51,7 +51,7 @@ describe('the README on Windows, under Wine', function () {
   const steps = new ReadmeSteps(() => project)
   steps.dev()
   steps.commands()
-  steps.decoder()
+  steps.timed()
   steps.libraries()
   steps.startCluster()
   steps.storage()
