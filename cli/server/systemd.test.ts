@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { SimWorld } from '../../base/sim/world.ts'
 import { skip } from '../../base/testing/skip.ts'
+import { skipWithout } from '../../base/testing/skip-without.ts'
 import { SEED } from '../../base/testing/test-run.ts'
 import { until } from '../../base/testing/until.ts'
 import { SystemdNotice, sendToSystemd } from './systemd.ts'
@@ -37,6 +38,7 @@ describe('cli/server/systemd', () => {
 
   it('keeps the sending process in the process table for systemd', async function () {
     if (process.platform !== 'linux') skip(this, 'systemd is on Linux')
+    skipWithout(this, 'sh', 'sleep')
     const directory = mkdtempSync(join(tmpdir(), 'odradek-'))
     const { PATH } = process.env
     const note = join(directory, 'note')
