@@ -137,7 +137,8 @@ export class ClientState {
     const usage = chargedPart(measured)
     const { usedBytes, limitBytes } = usage
     const idleMs = member.settings().number('producer.id.expiration.min.ms')
-    void this.idleProducers.sample(withProducers, producersMax(limitBytes), idleMs)
+    const isOff = idleMs >= member.settings().number('producer.id.expiration.ms')
+    void this.idleProducers.sample(isOff ? [] : withProducers, producersMax(limitBytes), idleMs)
     const assuredBytes = (ASSURED_SHARE * limitBytes) / Math.max(1, logCount)
     store.limitSegments(1 + Math.max(segmentRoom(measured), assuredBytes) / SEGMENT_BYTES)
     member.budget.report(member.self.nodeId, usage)

@@ -63,7 +63,7 @@ export class IdleProducers {
   isForgetting = false
   readonly #world: Pick<World, 'clock' | 'sizeDivisor'>
   #times = new Map<Partition, IdleTime>()
-  #forgotMs = Number.NEGATIVE_INFINITY
+  #reportUntilMs = Number.NEGATIVE_INFINITY
   #isRunning = false
 
   constructor(world: Pick<World, 'clock' | 'sizeDivisor'>) {
@@ -77,7 +77,7 @@ export class IdleProducers {
     const crowded = partitions.filter(({ log }) => log.producers.size > few)
     this.#times = new Map(crowded.map((one) => [one, this.#times.get(one) ?? new IdleTime()]))
     for (const [partition, time] of this.#times) time.addSecond(partition, clock.nowMs(), idleMs)
-    this.isForgetting = clock.monotonicMs() - this.#forgotMs <= idleMs
+    this.isForgetting = clock.monotonicMs() <= this.#reportUntilMs
     const all = partitions.map(({ log }) => log.producers)
     const excessShare = () => 1 - maxBytes / sizeDivisor / sum(all.map((one) => one.sizeBytes))
     if (this.#isRunning || excessShare() <= 0) return
@@ -96,7 +96,7 @@ export class IdleProducers {
         if (idleSinceMs > lastMs) break
         const count = await log.upkeep.expireProducers(idleSinceMs + (lastMs - idleSinceMs) / step)
         this.forgottenCount += count
-        if (count > 0) this.#forgotMs = clock.monotonicMs()
+        if (count > 0) this.#reportUntilMs = clock.monotonicMs() + idleMs
       }
     }
     this.#isRunning = false

@@ -4,8 +4,8 @@
  *
  * Invariants: batches are processed once each and in log order, because removing a marker depends
  * on what was read of its transaction. A batch keeps its base offset, last offset, leader epoch,
- * producer and type, and its sequence unless it becomes empty. The log therefore yields the same
- * offsets and epochs as before, and each producer's true sequence or none (decision 51).
+ * producer, sequence and type, so the offsets, epochs and producer state derived from the log do
+ * not change.
  */
 
 import { assert } from '../../../base/assert.ts'
@@ -14,7 +14,6 @@ import { CorruptionError } from '../../../base/errors.ts'
 import {
   ATTRIBUTES_AT,
   attributesAt,
-  BASE_SEQUENCE_AT,
   BASE_TIMESTAMP_AT,
   BATCH_LENGTH_AT,
   baseOffsetAt,
@@ -35,7 +34,6 @@ import {
   MAX_TIMESTAMP_AT,
   maxTimestampAt,
   NO_TIMESTAMP,
-  PRODUCER_EPOCH_AT,
   producerEpochAt,
   producerIdAt,
   RECORD_COUNT_AT,
@@ -57,8 +55,6 @@ import type { KeyMap } from './key-map.ts'
 
 /** Number of records between checks of the time slice. */
 const RECORDS_PER_SLICE_CHECK = 64
-/** Limits the memory of a pass to about 10 MB. */
-const RETAINED_PRODUCERS_MAX = 500_000
 
 export interface CleaningTally {
   readBytes: number
@@ -79,8 +75,6 @@ export interface BatchCleanerOptions {
   /** Tombstones and markers whose delete horizon is at or before this time may be removed. */
   readonly deletionsNowMs: number
   readonly deleteRetentionMs: number
-  /** True while a replica is out of sync, and may know only an earlier sequence of a producer. */
-  readonly keepsSequences: boolean
   readonly tally: CleaningTally
 }
 
@@ -93,14 +87,14 @@ export interface BatchSink {
 export class BatchCleaner {
   /** Keyed by producer ID. */
   lastOfProducers: Pick<ReadonlyMap<number, LastOfProducer>, 'get'> = new Map()
+  /** An unknown producer that has written after this time was forgotten, and has not expired. */
+  producersExpiredToMs = Number.POSITIVE_INFINITY
   /** The batch that ends here is never removed, because readers need it to reach the log end. */
   logEndOffset = -1
   /** The offset after the last expired tombstone or marker that was removed, or 0 if none was. */
   deletionsGoneTo = 0
   readonly #options: BatchCleanerOptions
   readonly #cursor = new RecordCursor()
-  /** The unknown producers whose latest batch so far has been retained with its sequence. */
-  readonly #retained = new Set<number>()
 
   constructor(options: BatchCleanerOptions) {
     this.#options = options
@@ -164,7 +158,6 @@ export class BatchCleaner {
       this.#drop(source, position, count, sink)
       return
     }
-    this.#noteRetained(source, position)
     const isFirstSight = horizon === undefined && (isControl ? isDiscarded : hasTombstone)
     this.#options.tally.keptRecords += keptCount
     this.#options.tally.droppedRecords += count - keptCount
@@ -237,21 +230,12 @@ export class BatchCleaner {
     this.deletionsGoneTo = Math.max(this.deletionsGoneTo, offset + 1)
   }
 
-  /** Drops a batch. An empty one remains if it ends the log, or if a producer's state needs it. */
+  /** Drops a batch. An empty one remains if it ends the log or has a producer's last sequence. */
   #drop(source: Buffer, position: number, count: number, sink: BatchSink): void {
     this.#options.tally.droppedRecords += count
     const isLastOfLog = lastOffsetAt(source, position) + 1 === this.logEndOffset
-    const mayBeLast = this.#options.keepsSequences && this.#isOfUnknownProducer(source, position)
-    let batch: Buffer
-    if (isLastOfLog || mayBeLast || this.#isLastOfProducer(source, position)) {
-      this.#noteRetained(source, position)
-      batch = emptyBatch(source, position)
-    } else if (
-      !isControlAt(source, position) &&
-      this.#retained.delete(producerIdAt(source, position))
-    ) {
-      batch = withoutSequence(source, position)
-    } else return
+    if (!isLastOfLog && !this.#isLastOfProducer(source, position)) return
+    const batch = emptyBatch(source, position)
     assert(
       lastOffsetAt(batch, 0) === lastOffsetAt(source, position),
       'compaction preserves the last offset',
@@ -259,37 +243,18 @@ export class BatchCleaner {
     sink.write(batch, 0, batch.length)
   }
 
-  #noteRetained(source: Buffer, position: number): void {
-    if (!this.#isOfUnknownProducer(source, position)) return
-    if (this.#retained.size >= RETAINED_PRODUCERS_MAX) this.#retained.clear()
-    this.#retained.add(producerIdAt(source, position))
-  }
-
-  /** Whether the batch has a sequence, and the log no longer knows which is its producer's last. */
-  #isOfUnknownProducer(source: Buffer, position: number): boolean {
-    const producerId = producerIdAt(source, position)
-    if (producerId < 0 || baseSequenceAt(source, position) < 0) return false
-    return this.lastOfProducers.get(producerId)?.isSequenceUnknown ?? true
-  }
-
   /** Whether an active producer's state depends on this batch: its last data batch or marker. */
   #isLastOfProducer(source: Buffer, position: number): boolean {
     const producerId = producerIdAt(source, position)
     const last = producerId < 0 ? undefined : this.lastOfProducers.get(producerId)
+    if (baseSequenceAt(source, position) >= 0 && (last?.isSequenceUnknown ?? producerId >= 0)) {
+      // Any batch of a forgotten producer may be its last (decision 51).
+      return maxTimestampAt(source, position) > this.producersExpiredToMs
+    }
     if (last === undefined) return false
     if (last.lastDataOffset >= 0) return lastOffsetAt(source, position) === last.lastDataOffset
     return isControlAt(source, position) && producerEpochAt(source, position) === last.producerEpoch
   }
-}
-
-/** Returns an empty batch that makes a replay forget the sequence of its producer. */
-function withoutSequence(source: Buffer, position: number): Buffer {
-  const batch = emptyBatch(source, position)
-  writeInt32(batch, BASE_SEQUENCE_AT, -1)
-  // Release 0.6.0 would otherwise expect sequence 0 next.
-  if (!isTransactionalAt(batch, 0)) writeInt16(batch, PRODUCER_EPOCH_AT, -1)
-  sealBatch(batch, 0, batch.length)
-  return batch
 }
 
 interface OpenAborted {
@@ -473,7 +438,7 @@ function frame(
 
 export interface LastOfProducer {
   readonly producerEpoch: number
-  readonly isSequenceUnknown: boolean
+  readonly isSequenceUnknown?: boolean
   /** Last offset of the producer's last data batch, or -1 if only a marker is known. */
   readonly lastDataOffset: number
 }

@@ -98,8 +98,10 @@ export interface CleanableSegments {
   cleanableLimit(): number
   /** All closed segments in offset order. Object identity implies identical files. */
   closedSegments(): readonly CleanableSegment[]
-  /** The producers' state at a segment's base offset, which must survive compaction. */
-  lastOfProducers(offset: number): Promise<Pick<ReadonlyMap<number, LastOfProducer>, 'get'>>
+  /** The producers whose state must survive compaction, keyed by producer ID. */
+  lastOfProducers(): Pick<ReadonlyMap<number, LastOfProducer>, 'get'>
+  /** A producer whose last batch is not later than this time may have expired. */
+  producersExpiredToMs(): number
   /** Creates the `.cleaned` files, overwriting those of an earlier attempt. Throws StorageError. */
   startCleaned(baseOffset: number): CleanedSegment
   /**
@@ -279,7 +281,7 @@ interface PassDeps {
 class Pass implements AbortedSource {
   readonly #log: CleanableLog
   readonly #deps: PassDeps
-  /** Whether expired tombstones, and the sequences of forgotten producers, may be removed. */
+  /** Whether expired tombstones may be removed. */
   readonly #dropsTombstones: boolean
   /** The log's truncation count when the pass began. */
   readonly #cuts: number
@@ -323,9 +325,9 @@ class Pass implements AbortedSource {
     const segments = log.compaction.closedSegments().filter(({ baseOffset }) => baseOffset < mapEnd)
     const start = segments[0]?.baseOffset ?? mapEnd
     const writing = this.#batchCleaner(map, start, mapEnd, nowMs)
-    // The state at the log end could rest on batches that are not committed.
-    writing.lastOfProducers = await log.compaction.lastOfProducers(endOffset)
     for (const group of groupSegments(segments, log.config.segmentBytes)) {
+      writing.lastOfProducers = log.compaction.lastOfProducers()
+      writing.producersExpiredToMs = log.compaction.producersExpiredToMs()
       writing.logEndOffset = log.logEndOffset
       await this.#cleanGroup(writing, group)
     }
@@ -343,7 +345,6 @@ class Pass implements AbortedSource {
       // Mutation test: drop-tombstones-early
       deletionsNowMs: this.#dropsTombstones ? nowMs : nowMs - REPLICA_WAIT_MS_MAX,
       deleteRetentionMs: this.#log.config.deleteRetentionMs,
-      keepsSequences: !this.#dropsTombstones,
       tally: this.#deps.tally,
     })
   }
@@ -373,6 +374,7 @@ class Pass implements AbortedSource {
     if (log.integrity.needsRepair) throw new LogChanged()
     const cleaned = log.compaction.startCleaned(group[0]!.baseOffset)
     const writer = new Writer(cleaned, this.#deps.tally)
+    const before = cleaner.deletionsGoneTo
     let syncedBytes = 0
     try {
       for (const segment of group) {
@@ -387,7 +389,8 @@ class Pass implements AbortedSource {
       }
       writer.flush()
       // If a replica was added or left the ISR, abort so that the next pass keeps the tombstones.
-      if (this.#dropsTombstones && !this.#deps.areAllInSync()) throw new LogChanged()
+      const isMissed = cleaner.deletionsGoneTo > before && !this.#deps.areAllInSync()
+      if (isMissed && this.#dropsTombstones) throw new LogChanged()
     } catch (error) {
       await log.compaction.discardCleaned(cleaned)
       throw error

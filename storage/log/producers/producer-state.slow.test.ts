@@ -102,7 +102,7 @@ describe('producer state', () => {
           isKnown = true
         } else if (kind === 'bump') {
           Object.assign(next, { producerEpoch: next.producerEpoch + 1, baseSequence: 0 })
-          isKnown = producers.knowsSequence(1)
+          isKnown = producers.has(1)
         } else if (kind === 'forget') {
           finish(producers.expire(1))
           isKnown &&= producers.has(1)

@@ -237,10 +237,10 @@ export class Producers {
     const producer = this.get(batch.producerId)
     if (producer === undefined) return NONE // Retention may have removed its state.
     if (batch.producerEpoch < producer.epoch) return INVALID_PRODUCER_EPOCH
-    if (isClient && producer.epoch !== -1 && !producer.isSequenceUnknown) {
+    if (isClient && producer.epoch !== -1) {
       if (batch.producerEpoch !== producer.epoch) {
         if (batch.baseSequence !== 0) return OUT_OF_ORDER_SEQUENCE_NUMBER
-      } else {
+      } else if (!producer.isSequenceUnknown) {
         const expected = advanceSequence(producer.lastSequence, 1)
         // Mutation test: accept-sequence-gap
         if (batch.baseSequence !== expected) return OUT_OF_ORDER_SEQUENCE_NUMBER
@@ -264,11 +264,8 @@ export class Producers {
   replay(batch: ProducerBatch, firstOffset: number, lastOffset: number, nowMs: number): void {
     assert(batch.producerId >= 0 && lastOffset >= firstOffset)
     const producer = this.#enter(batch.producerId, batch.producerEpoch, nowMs)
-    const { batches } = producer
-    // Compaction leaves a batch without a sequence where it may have removed a producer's last one.
-    producer.isSequenceUnknown = batch.baseSequence < 0
-    if (producer.isSequenceUnknown) batches.length = 0
-    else {
+    if (batch.baseSequence >= 0) {
+      const { batches } = producer
       const entry: CachedBatch =
         batches.length === CACHED_BATCHES
           ? batches.shift()!
@@ -278,6 +275,7 @@ export class Producers {
       entry.offsetDelta = lastOffset - firstOffset
       entry.timestampMs = batch.maxTimestampMs
       batches.push(entry)
+      producer.isSequenceUnknown = false
     }
     producer.lastTimestampMs = batch.maxTimestampMs
     if (batch.isTransactional && producer.transactionStart < 0) {
@@ -414,6 +412,7 @@ export class Producers {
     if (producer.epoch !== epoch) {
       producer.epoch = epoch
       producer.batches.length = 0
+      producer.isSequenceUnknown = false
     }
     producer.seenMs = nowMs
     return producer

@@ -22,7 +22,7 @@ export class Producer {
   lastMarkerOffset = -1
   /** First offset of its open transaction; -1 when there is none. */
   transactionStart = -1
-  /** True if a marker or a batch without a sequence has created this state. */
+  /** True if a marker created this state. The producer may have written, and then expired. */
   isSequenceUnknown = false
   /** Oldest first, at most five. */
   readonly batches: CachedBatch[] = []

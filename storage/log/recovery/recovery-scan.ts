@@ -60,8 +60,7 @@ export async function recoverTail(
   }
   // Mutation test: metadata-gap-is-compaction
   if (options.isContinuous === true) for (const one of state.segmentsFrom()) one.hasGaps = false
-  const snapshots = listing.snapshots.filter((offset) => offset >= state.compactedTo)
-  const replayFrom = await restoreProducers(state, start, snapshots)
+  const replayFrom = await restoreProducers(state, start, listing.snapshots)
   // Keep the saved epochs below the recovery point: they also cover compacted and lost records.
   // Mutation test: corruption-erases-epochs
   if (isKnown) state.epochs.truncateFromEnd(recoveryPoint)

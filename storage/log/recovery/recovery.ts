@@ -65,7 +65,6 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   if (names.includes(TRUNCATION_MARKER)) state.integrity.reportTruncation(markedBytes(state))
   const { compactedTo = 0 } = options
   if (compactedTo > 0 || names.includes(TOMBSTONES_FROM)) state.tombstones.load(compactedTo)
-  state.compactedTo = compactedTo
   if (compactedTo > 0) state.acceptGaps()
   const slices = new Slices(clock)
   const listing = await sortNames(names, slices)

@@ -109,11 +109,6 @@ export class LogState {
   staleOffsets = NO_OFFSETS
   /** Orders the writes of the leader epoch checkpoint, while there are any. */
   #epochSaves: SharedWork | undefined = undefined
-  /**
-   * How far the log had been compacted when it was opened. An earlier snapshot may know a producer
-   * whose later batches are gone, so no replay starts from it.
-   */
-  compactedTo = 0
   #wasCompacted = false
   #unreplayed: UnreplayedTail | undefined
   #segments: Segment[] = []

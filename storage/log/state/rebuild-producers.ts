@@ -45,8 +45,7 @@ export async function producersAt(
   snapshots ??= await snapshotOffsets(state)
   let from = state.first.baseOffset
   for (const snapshot of snapshots.toReversed()) {
-    if (snapshot > offset || snapshot < Math.max(from, Math.min(offset, state.compactedTo)))
-      continue
+    if (snapshot > offset || snapshot < from) continue
     if (!(await loadSnapshot(state, snapshot, producers))) continue
     // Skip a snapshot with an open transaction if compaction may have removed the marker that ends
     // it. The transaction would otherwise stay open forever.

@@ -257,7 +257,11 @@ export class MemoryLog implements CleanableLog {
       .sort((a, b) => a.firstOffset - b.firstOffset)
   }
 
-  async lastOfProducers(): Promise<ReadonlyMap<number, LastOfProducer>> {
+  producersExpiredToMs(): number {
+    return Number.POSITIVE_INFINITY
+  }
+
+  lastOfProducers(): ReadonlyMap<number, LastOfProducer> {
     return this.producers
   }
 

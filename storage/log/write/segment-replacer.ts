@@ -2,7 +2,6 @@ import { StorageError } from '../../../base/errors.ts'
 import type { LastOfProducer } from '../compaction/batch-cleaner.ts'
 import type { CleanableSegments } from '../compaction/cleaner.ts'
 import type { LogState } from '../state/log-state.ts'
-import { producersAt } from '../state/rebuild-producers.ts'
 import type { DelayedRemovals } from './delayed-removals.ts'
 import type { LogWriter } from './log-writer.ts'
 import { discard, prepareReplacement, Replacement, swapIn } from './replacement.ts'
@@ -19,13 +18,16 @@ export function segmentReplacer(
   return {
     cleanableLimit: () => retention.cleanableLimit(),
     closedSegments: () => (work.isClosed ? [] : state.segmentsFrom().slice(0, -1)),
-    async lastOfProducers(offset) {
-      const producers = await work.lock.run(() => producersAt(state, offset))
-      await state.inSlices(producers.expire(state.shared.producersExpiredToMs()))
+    producersExpiredToMs: () => state.shared.producersExpiredToMs(),
+    lastOfProducers() {
+      const producers = state.producers.copy()
       const get = (producerId: number): LastOfProducer | undefined => {
         const found = producers.get(producerId)
         if (found === undefined) return undefined
-        const { epoch: producerEpoch, isSequenceUnknown, last } = found
+        const { epoch: producerEpoch, isSequenceUnknown, batches } = found
+        // A batch above the high watermark can still be truncated.
+        const last =
+          batches.findLast((one) => one.lastOffset < retention.highWatermark) ?? found.last
         return { producerEpoch, isSequenceUnknown, lastDataOffset: last?.lastOffset ?? -1 }
       }
       return { get }

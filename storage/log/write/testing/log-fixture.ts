@@ -44,7 +44,6 @@ export class LogFixture {
   /** Undefined if the checkpoint is lost. */
   recoveryPoint: number | undefined = 0
   savedStart = 0
-  compactedTo = 0
   /** Called on a full disk. Returns true if the log's owner has released some space. */
   freeSpace = (): boolean => false
 
@@ -116,7 +115,6 @@ export class LogFixture {
         config: this.#config,
         recoveryPoint: this.recoveryPoint,
         logStartOffset: this.savedStart,
-        compactedTo: this.compactedTo,
         isCleanShutdown,
         unreplayed: journaled && (await this.done(this.journal.prepare('t-0'))),
         deps: {
