@@ -438,7 +438,7 @@ function frame(
 
 export interface LastOfProducer {
   readonly producerEpoch: number
-  readonly isSequenceUnknown?: boolean
+  readonly isSequenceUnknown: boolean
   /** Last offset of the producer's last data batch, or -1 if only a marker is known. */
   readonly lastDataOffset: number
 }

@@ -220,7 +220,7 @@ describe('storage/log/compaction/cleaner', () => {
     log.appendWith({ producerId: 9, producerEpoch: 2, baseSequence: 4 }, ['a', '1'], ['b', '1'])
     log.append(['a', '2'], ['b', '2'])
     log.roll()
-    log.producers.set(9, { producerEpoch: 2, lastDataOffset: 1 })
+    log.producers.set(9, { producerEpoch: 2, isSequenceUnknown: false, lastDataOffset: 1 })
     await cleaner.clean(log, NOW_MS)
     const [header] = log.headers()
     assert.equal(header?.recordCount, 0)
