@@ -105,7 +105,10 @@ export class ClusterFindings {
     const voters = node.quorum.voters.map(({ nodeId }) => nodeId)
     const findings = groupedByCause(listed, { image, voters })
     const isComplete = permissions.allows('describe', 'cluster')
-    const hidden = reports.flatMap((report) => report.judged ?? [])
+    const hidden = [
+      ...reports.flatMap((report) => report.judged ?? []),
+      ...availabilityFindings(availability, () => isComplete),
+    ]
     return {
       verdict: {
         ...verdictOf([...shown, ...hidden, ...(node.quorum.leaderId < 0 ? [NO_CONTROLLER] : [])]),

@@ -26,6 +26,11 @@ describe('node/health/verdict', () => {
     assert.equal(verdictOf(findings).status, 'healthy')
   })
 
+  it('ignores a disk with little free space until it is critical', () => {
+    assert.equal(verdictOf([{ kind: 'disk-filling', severity: 'warning' }]).status, 'healthy')
+    assert.equal(verdictOf([ofKind('disk-filling')]).status, 'warning')
+  })
+
   it('judges a kind of a later release by its severity', () => {
     const severities = ['critical', 'warning', 'info'] as const
     assert.deepEqual(

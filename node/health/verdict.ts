@@ -44,11 +44,14 @@ const OF_APPLICATIONS: readonly string[] = [
   'hot-partition',
 ] satisfies Kind[]
 
+/** A disk counts only once it is critical, because many laptops always have little free space. */
 export const isClusterWarning = ({ kind, severity }: Judged): boolean =>
-  severity !== 'info' && !OF_APPLICATIONS.includes(kind)
+  kind === 'disk-filling'
+    ? severity === 'critical'
+    : severity !== 'info' && !OF_APPLICATIONS.includes(kind)
 
 /** A finding that has ended is listed for a while as `info`. */
-const isOpen = (kind: Kind) => (one: Judged) => one.kind === kind && one.severity !== 'info'
+const isOpen = (kind: Kind) => (one: Judged) => one.kind === kind && isClusterWarning(one)
 
 /** The first that matches a finding describes a cluster that is not degraded. */
 const CAVEATS: readonly (readonly [matches: (finding: Judged) => boolean, text: string])[] = [
