@@ -9,8 +9,8 @@ import { runPlan } from './runner/sim-run.ts'
 const RUNS = 12
 /** A jump of all clocks would end the time in which a producer may retry. */
 const FAULTS = FAULT_NAMES.filter((name) => !name.startsWith('clock-'))
-/** With `sizeDivisor`, producers are forgotten once they take 20 KB. */
-const SETTINGS = { 'client.state.max.bytes': '4000000', 'producer.id.expiration.min.ms': '20000' }
+/** With `sizeDivisor`, producers are forgotten once they take 5 KB. */
+const SETTINGS = { 'client.state.max.bytes': '1000000', 'producer.id.expiration.min.ms': '20000' }
 
 describe('generated plans with a tiny budget', function () {
   this.timeout(600_000)
