@@ -197,6 +197,24 @@ describe('the updates of an aggregation', () => {
   }
 })
 
+describe('the results of a foreign-key join', () => {
+  for (const kind of ['joinBy', 'leftJoinBy'] as const) {
+    it(`have no headers with ${kind}, whichever table changes`, async () => {
+      const others = { ...numbers, name: 'others' }
+      const joining = app('joining', (t) => {
+        const [left, right] = [t.table('left', numbers), t.table('right', others)]
+        const joined = left[kind]('joined', right, String, (a: number) => a)
+        joined.updates({ every: 'record' }).to(out)
+      })
+      const d = driver(joining)
+      const headers = [{ key: 'traceparent', value: Buffer.from('x') }]
+      for (const to of [others, numbers, others]) await d.send(to, '1', 1, { headers })
+      const counts = d.readRecords(out).map((one) => one.headers?.length ?? 0)
+      assert.deepEqual(counts, [0, 0])
+    })
+  }
+})
+
 describe('a schema that transforms its values', () => {
   const schemaOf = (change: (value: number) => number) => {
     const validate = (value: unknown) => ({ value: change(value as number) })
