@@ -1,5 +1,6 @@
 /** Tests how `odradek/client` recovers when a broker has lost its state, or is behind. */
 import assert from 'node:assert/strict'
+import { executionAsyncResource } from 'node:async_hooks'
 import { isDeepStrictEqual } from 'node:util'
 import { realRandom } from '../../base/real/random.ts'
 import {
@@ -136,6 +137,25 @@ describe('recovery of odradek/client', () => {
     )
     const message = /INVALID_PRODUCER_ID_MAPPING/
     await assert.rejects(write, { code: 'aborted', isProducerFinished: false, message })
+  })
+
+  it('leaves nothing on the async context for each producer that it has used', async () => {
+    await using f = await fixture(cluster.bootstrap)
+    const countSymbols = () => Object.getOwnPropertySymbols(executionAsyncResource()).length
+    const counts: number[] = []
+    for (let round = 0; round < 30; round++)
+      counts.push(await f.client.transactional(f.group).transaction(countSymbols))
+    assert.ok(Math.max(...counts) - counts[0]! < 5, `${counts}`)
+  })
+
+  it('rejects a nested transaction also through that of another producer', async () => {
+    await using f = await fixture(cluster.bootstrap)
+    const [a, b] = [f.client.transactional(f.group), f.client.transactional(`${f.group}-b`)]
+    const nested = a.transaction(async () => {
+      await b.transaction(() => {})
+      await b.transaction(() => a.transaction(() => {}))
+    })
+    await assert.rejects(nested, { name: 'UserError', code: 'invalid' })
   })
 
   it('does not take the fencing of another producer for its own', async () => {

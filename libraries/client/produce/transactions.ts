@@ -39,13 +39,18 @@ const TIMEOUT_MARGIN_MS_MAX = 2000
 const FINISHED = 'so this producer is finished and rejects all later transactions'
 const OR_REPLACE = 'or create a new producer with client.transactional()'
 
+/**
+ * Tells a nested call, which would wait for itself, from a concurrent one. All producers share it,
+ * because each storage leaves a property on long-lived async resources.
+ */
+const enclosing = new AsyncLocalStorage<ReadonlyMap<Transactions, Calls>>()
+let runningCount = 0
+
 export class Transactions {
   readonly #deps: TransactionsDeps
   readonly #id: string
   readonly #producer: TransactionalProducer
   readonly #timeoutMs: number
-  /** Tells a nested call, which would wait for itself, from a concurrent one. */
-  readonly #enclosing = new AsyncLocalStorage<Calls>()
   #last: Promise<unknown>
   #lastAttempt: Attempt | undefined
   /** Set once the producer is fenced, or after a commit that may have succeeded. */
@@ -70,7 +75,7 @@ export class Transactions {
   async run<T>(work: Work<T>): Promise<T> {
     if (typeof work !== 'function') throw new UserError('transaction() needs a function')
     const attempt = runningAttempt()
-    const outer = this.#enclosing.getStore()
+    const outer = enclosing.getStore()?.get(this)
     // A handler that a transaction has started, for example with `resume`, is not part of it.
     if (outer?.isOver === false && outer.attempt === attempt)
       throw new UserError(`transactions of ${this.#id} cannot be nested; pass the outer one on`)
@@ -125,8 +130,10 @@ export class Transactions {
       calls.interrupt(new DOMException(message, 'TimeoutError'))
     })
     let committed: Promise<void> | undefined
+    const outer = [...(enclosing.getStore() ?? [])].filter(([, one]) => !one.isOver)
+    runningCount++
     try {
-      const working = this.#enclosing.run(calls, work, transaction)
+      const working = enclosing.run(new Map(outer).set(this, calls), work, transaction)
       const result = await Promise.race([working, calls.interrupted])
       const failure = await calls.end()
       if (failure !== undefined) throw failure.error
@@ -149,7 +156,7 @@ export class Transactions {
     } finally {
       timer.cancel()
       // Before Node.js 24, each enabled storage slows down every promise of the process.
-      this.#enclosing.disable()
+      if (--runningCount === 0) enclosing.disable()
     }
   }
 
