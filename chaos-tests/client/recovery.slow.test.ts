@@ -3,6 +3,8 @@ import assert from 'node:assert/strict'
 import { executionAsyncResource } from 'node:async_hooks'
 import { isDeepStrictEqual } from 'node:util'
 import { realRandom } from '../../base/real/random.ts'
+import { retainedBytes } from '../../base/testing/retained-bytes.ts'
+import { until } from '../../base/testing/until.ts'
 import {
   NOT_CONTROLLER,
   OUT_OF_ORDER_SEQUENCE_NUMBER,
@@ -146,6 +148,24 @@ describe('recovery of odradek/client', () => {
     for (let round = 0; round < 30; round++)
       counts.push(await f.client.transactional(f.group).transaction(countSymbols))
     assert.ok(Math.max(...counts) - counts[0]! < 5, `${counts}`)
+  })
+
+  it('lets go of finished transactions that have each scheduled the next', async () => {
+    await using f = await fixture(cluster.bootstrap)
+    const producer = f.client.transactional(f.group)
+    let count = 0
+    const poll = () =>
+      void producer.transaction(() => {
+        if (++count < 5000) setImmediate(poll)
+      })
+    // While another transaction is open, the async context stays enabled.
+    await f.client.transactional(`${f.group}-busy`).transaction(async () => {
+      const bytes = await retainedBytes(async () => {
+        poll()
+        await until('all have run', () => count === 5000)
+      })
+      assert.ok(bytes < 2_500_000, `${bytes} bytes`)
+    })
   })
 
   it('rejects a nested transaction also through that of another producer', async () => {

@@ -39,11 +39,17 @@ const TIMEOUT_MARGIN_MS_MAX = 2000
 const FINISHED = 'so this producer is finished and rejects all later transactions'
 const OR_REPLACE = 'or create a new producer with client.transactional()'
 
+/** Emptied when the transaction ends, because a timer that it has set keeps the whole store. */
+interface Enclosing {
+  owner: Transactions | undefined
+  calls: Calls | undefined
+}
+
 /**
  * Tells a nested call, which would wait for itself, from a concurrent one. All producers share it,
  * because each storage leaves a property on long-lived async resources.
  */
-const enclosing = new AsyncLocalStorage<ReadonlyMap<Transactions, Calls>>()
+const enclosing = new AsyncLocalStorage<readonly Enclosing[]>()
 let runningCount = 0
 
 export class Transactions {
@@ -75,7 +81,7 @@ export class Transactions {
   async run<T>(work: Work<T>): Promise<T> {
     if (typeof work !== 'function') throw new UserError('transaction() needs a function')
     const attempt = runningAttempt()
-    const outer = enclosing.getStore()?.get(this)
+    const outer = enclosing.getStore()?.find(({ owner }) => owner === this)?.calls
     // A handler that a transaction has started, for example with `resume`, is not part of it.
     if (outer?.isOver === false && outer.attempt === attempt)
       throw new UserError(`transactions of ${this.#id} cannot be nested; pass the outer one on`)
@@ -130,10 +136,11 @@ export class Transactions {
       calls.interrupt(new DOMException(message, 'TimeoutError'))
     })
     let committed: Promise<void> | undefined
-    const outer = [...(enclosing.getStore() ?? [])].filter(([, one]) => !one.isOver)
+    const outer = (enclosing.getStore() ?? []).filter((one) => one.calls?.isOver === false)
+    const entry: Enclosing = { owner: this, calls }
     runningCount++
     try {
-      const working = enclosing.run(new Map(outer).set(this, calls), work, transaction)
+      const working = enclosing.run([entry, ...outer], work, transaction)
       const result = await Promise.race([working, calls.interrupted])
       const failure = await calls.end()
       if (failure !== undefined) throw failure.error
@@ -155,6 +162,7 @@ export class Transactions {
       throw obstacle ?? new ClientError('aborted', text, { cause: error })
     } finally {
       timer.cancel()
+      entry.owner = entry.calls = undefined
       // Before Node.js 24, each enabled storage slows down every promise of the process.
       if (--runningCount === 0) enclosing.disable()
     }
