@@ -21,18 +21,22 @@ export function heapLimitBytes(): number {
 
 /** Returns `World.isHeapFull`, which goes by what has survived a full collection. */
 export function watchHeap(limitBytes: number): () => boolean {
+  // A small heap is full earlier, because it must keep room for a whole young generation.
+  const fullShare = limitBytes < 128 * MIB ? 0.7 : FULL_SHARE
   let isFull = false
   let isWaiting = false
-  const seemsFull = () => {
+  const usedShare = () => {
     const old = getHeapSpaceStatistics().filter((space) => !space.space_name.startsWith('new_'))
-    return old.reduce((sum, space) => sum + space.space_used_size, 0) >= FULL_SHARE * limitBytes
+    return old.reduce((sum, space) => sum + space.space_used_size, 0) / limitBytes
   }
   return () => {
-    if (!seemsFull()) isFull = false
-    else if (!isWaiting) {
+    const share = usedShare()
+    if (share < fullShare) isFull = false
+    // Wait from a little earlier, so that the first collection of a full heap is not missed.
+    if (share >= 0.9 * fullShare && !isWaiting) {
       isWaiting = true
       void nextCollection().then(() => {
-        isFull = seemsFull()
+        isFull = usedShare() >= fullShare
         isWaiting = false
       })
     }
