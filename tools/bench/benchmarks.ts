@@ -50,6 +50,8 @@ import { dropPageCache } from './harness/page-cache.ts'
 import { startSecured } from './harness/tls-server.ts'
 import { FRESH_WARM_SECONDS, usageOf, warmUp } from './harness/warm-up.ts'
 import { queueBenchmark } from './queue/queue.ts'
+import { controlBenchmark } from './service/control.ts'
+import { steadyServiceBenchmark } from './service/steady-service.ts'
 import { QUERIES, type Query } from './streams/nexmark-queries.ts'
 import { nexmarkBenchmark, type StreamsWork, streamsBenchmark } from './streams/streams.ts'
 import { streamsStateBenchmark } from './streams/streams-state.ts'
@@ -449,6 +451,8 @@ export const BENCHMARKS: readonly Benchmark[] = [
   scaleBenchmark(1, LOAD),
   scaleBenchmark(2, LOAD),
   ...DELIVERY_BENCHMARKS,
+  { name: 'service-steady', startsOwnServers: true, inShort: false, run: steadyServiceBenchmark },
+  { name: 'service-control', startsOwnServers: true, inShort: false, run: controlBenchmark },
   ...KEYED_BENCHMARKS,
   ...BULK_BENCHMARKS,
   CONSUMER_RATES,

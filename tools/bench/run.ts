@@ -89,7 +89,7 @@ function parseFlags() {
         scale: { type: 'string' },
         heap: { type: 'string' },
         concurrency: { type: 'string' },
-        warm: { type: 'string', default: '30' },
+        warm: { type: 'string' },
         'fresh-memory': { type: 'boolean' },
         short: { type: 'boolean' },
         output: { type: 'string' },
@@ -118,13 +118,15 @@ function parseFlags() {
   const ownNode = process.versions.node.split('.')[0]
   return {
     hasHeadlines,
+    isShort,
+    fixedWarmUpSeconds: isShort ? 1 : numberOf(values.warm),
     peers: peersOf(hasHeadlines ? 'kafka' : values.peer, values['only-peer'] === true),
     benchmarks: BENCHMARKS.filter(isWanted),
     seconds: isShort ? 1 : Number(values.seconds ?? (hasHeadlines ? HEADLINE_SECONDS : 4)),
     warmSeconds: isShort ? 0.5 : 1.5,
     runs: isShort ? 1 : Number(values.runs ?? (hasHeadlines ? HEADLINE_RUNS : 3)),
     warmUpSeconds: {
-      kafka: isShort ? 2 : Number(values.warm),
+      kafka: isShort ? 2 : Number(values.warm ?? 30),
       odradek: isShort ? 0 : ODRADEK_WARM_SECONDS,
     },
     fillsPageCache: !isShort && values['fresh-memory'] !== true && process.platform === 'linux',
@@ -223,6 +225,8 @@ async function main(): Promise<void> {
       seconds,
       warmSeconds,
       churn,
+      isShort: flags.isShort,
+      warmUpSeconds: flags.fixedWarmUpSeconds,
       ...(faults === undefined ? {} : { faults }),
     })
   }

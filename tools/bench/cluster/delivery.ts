@@ -3,12 +3,7 @@
  * client is franz-go (tools/compat/go/delivery.go), and the records are keyed and have 1,000 bytes.
  */
 
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { createInterface } from 'node:readline'
-import { JAVA } from '../../rig/jdk.ts'
-import type { ServerGroup } from '../../rig/server-group.ts'
-import { prepareGo, prepareJava } from '../../rig/toolchains.ts'
+import { DeliveryClient, type Workload } from '../clients/delivery-client.ts'
 import {
   alternating,
   type Benchmark,
@@ -18,85 +13,37 @@ import {
   type Results,
 } from '../harness/benchmark.ts'
 import { watchStalls } from '../harness/stalls.ts'
-import { SCRAM_LISTENERS } from '../harness/tls-server.ts'
-import { compilingShare, STEP_SECONDS, usageOf, warmUp } from '../harness/warm-up.ts'
-import { makeReplicatedTopic } from './failover.ts'
+import { STEP_SECONDS, usageOf, warmUp } from '../harness/warm-up.ts'
 import { deleteTopic, startWarmedUp } from './keyed.ts'
 
 const RESUME_SECONDS = 5
 
-interface Workload {
-  readonly partitions: number
+interface RatedWorkload extends Workload {
   /** Records per second. A run measures each, and the middle one warms the servers up. */
   readonly rates: readonly number[]
-  readonly producers: number
-  readonly lingerMs: number
-  readonly groups: number
-  readonly members: number
-  readonly commitsEachPoll?: boolean
-  /** Uses Kafka's Java client with TLS and SCRAM, instead of franz-go. */
-  readonly isSecured?: boolean
-}
-
-type Step = (rate: number, seconds: number) => Promise<Results>
-
-async function commandOf(group: ServerGroup, topic: string, workload: Workload): Promise<string[]> {
-  const job = JSON.stringify({ ...workload, topic })
-  if (!workload.isSecured) return [await prepareGo(), 'deliver', job]
-  const { address, authority } = SCRAM_LISTENERS.get(group)!
-  const jvm = ['-Xmx512M', '-XX:+UseSerialGC', '-Dlog4j2.level=OFF', '-cp', await prepareJava()]
-  return [JAVA, ...jvm, 'DeliveryLoad', job, group.bootstrap, address, authority]
 }
 
 async function prepare(
   topic: string,
-  workload: Workload,
+  workload: RatedWorkload,
   context: BenchmarkContext,
 ): Promise<Prepared> {
   const group = await context.target.sharedCluster(() => startWarmedUp(context))
-  await makeReplicatedTopic(group, topic, {
-    partitions: workload.partitions,
-    configs: {},
-    isSpread: true,
-  })
-  const [program, ...parameters] = await commandOf(group, topic, workload)
-  const child = spawn(program!, parameters, {
-    env: { ...process.env, INTEROP_BOOTSTRAP: group.nodes[0]!.bootstrap },
-    stdio: ['pipe', 'pipe', 'inherit'],
-  })
-  const exited = once(child, 'close')
-  const lines = createInterface(child.stdout)[Symbol.asyncIterator]()
-  const usage = usageOf(group.nodes.map(({ pid }) => pid))
-  const step: Step = async (rate, seconds) => {
-    const [stalls, before, startedMs] = [await watchStalls(group), usage(), performance.now()]
-    child.stdin.write(`${JSON.stringify({ rate, seconds })}\n`)
-    const { value: line } = await lines.next()
-    if (line === undefined) throw new Error('the client has exited')
-    const cores =
-      (1000 * (usage().totalSeconds - before.totalSeconds)) / (performance.now() - startedMs)
-    const { records, p50Ms, p99Ms, producerP99Ms } = JSON.parse(line) as Results
-    return {
-      'records/s': records! / seconds,
-      'unsent records': Math.floor(rate * seconds) - records!,
-      cores,
-      'JVM compiling %': 100 * compilingShare(before, usage()),
-      'p50 ms': p50Ms!,
-      'p99 ms': p99Ms!,
-      'producer p99 ms': producerP99Ms!,
-      ...(await stalls()),
-    }
+  const client = await DeliveryClient.start(group, topic, workload)
+  const measure = async (rate: number): Promise<Results> => {
+    const stalls = await watchStalls(group)
+    return { ...(await client.send(rate, context.seconds)), ...(await stalls()) }
   }
   const { rates } = workload
   const rate = rates[rates.length >> 1]!
   const cases = rates.map((one) => [`${one}/s`, one] as const)
-  const pids = [child.pid!, ...group.nodes.map(({ pid }) => pid)]
-  await warmUp(usageOf(pids), STEP_SECONDS, (seconds) => step(rate, seconds))
+  const usage = usageOf(group.nodes.map(({ pid }) => pid))
+  await warmUp(usage, STEP_SECONDS, (seconds) => client.send(rate, seconds))
   return {
-    resume: () => step(rate, RESUME_SECONDS),
-    measure: () => casesOf(cases, (one) => step(one, context.seconds)),
+    resume: () => client.send(rate, RESUME_SECONDS),
+    measure: () => casesOf(cases, measure),
     async close() {
-      child.stdin.end()
-      await exited
+      await client.close()
       await deleteTopic(group, topic)
     },
   }
@@ -112,7 +59,7 @@ const PIPELINE = {
   members: 2,
 }
 
-const WORKLOADS: Readonly<Record<string, Workload>> = {
+const WORKLOADS: Readonly<Record<string, RatedWorkload>> = {
   'delivery-quiet': { ...SINGLE, producers: 2, members: 2 },
   'delivery-services': {
     ...SINGLE,
@@ -124,7 +71,6 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
   },
   'delivery-fan-out': { ...LINGERING, rates: [100, 300, 1000], groups: 20 },
   'delivery-pipeline': PIPELINE,
-  'delivery-secured': { ...PIPELINE, isSecured: true },
   'delivery-12p': SINGLE,
   'delivery-5000p': { ...SINGLE, partitions: 5000 },
 }

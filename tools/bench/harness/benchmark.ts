@@ -14,6 +14,10 @@ export interface BenchmarkContext {
   target: Target
   seconds: number
   warmSeconds: number
+  /** The run only checks that the benchmark works, so it uses the smallest sizes and durations. */
+  isShort?: boolean
+  /** Warms new servers up for this long, instead of until their JIT compilers have finished. */
+  warmUpSeconds?: number | undefined
   /** Number of faults to inject. Overrides the benchmark's default. */
   faults?: number
   /** Overrides the sizes of the churn benchmarks. */
@@ -23,16 +27,20 @@ export interface BenchmarkContext {
 /** Named measurements of one run. The names are keys in the JSON output. */
 export type Results = Record<string, number>
 
-/** Measures each case in turn. A result is named `CASE: MEASUREMENT`. */
+/** Renames each result to `LABEL: MEASUREMENT`. */
+export function labeled(label: string, results: Results): Results {
+  return Object.fromEntries(
+    Object.entries(results).map(([name, value]) => [`${label}: ${name}`, value]),
+  )
+}
+
+/** Measures each case in turn, and labels its results. */
 export async function casesOf<T>(
   cases: readonly (readonly [string, T])[],
   measure: (settings: T) => Promise<Results>,
 ): Promise<Results> {
   const all: Results = {}
-  for (const [label, settings] of cases) {
-    for (const [name, value] of Object.entries(await measure(settings)))
-      all[`${label}: ${name}`] = value
-  }
+  for (const [label, settings] of cases) Object.assign(all, labeled(label, await measure(settings)))
   return all
 }
 

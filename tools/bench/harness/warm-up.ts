@@ -4,6 +4,7 @@
  * compiling for several minutes, and are slower and much less steady until they have finished.
  */
 import { readdirSync, readFileSync } from 'node:fs'
+import type { BenchmarkContext } from './benchmark.ts'
 import { cpuSecondsOf } from './measure.ts'
 
 /** The shortest warm-up of new servers. This is enough for V8, whose compilers are not watched. */
@@ -65,4 +66,16 @@ export async function warmUp(
     if (compilingShare(before, usage()) < COMPILING_SHARE_MAX) return
   }
   throw new Error(`the servers are still compiling after ${WARM_SECONDS_MAX} s of load`)
+}
+
+/** Warms up new servers, for as long as the command line or else their compilers require. */
+export async function warmUpServers(
+  { target, warmUpSeconds }: BenchmarkContext,
+  pids: readonly number[],
+  load: (seconds: number) => Promise<unknown>,
+): Promise<void> {
+  const { peer } = target.options
+  const leastSeconds = FRESH_WARM_SECONDS[peer]
+  if (warmUpSeconds === undefined) await warmUp(usageOf(pids), leastSeconds, load)
+  else await load(peer === 'kafka' ? warmUpSeconds : Math.min(warmUpSeconds, leastSeconds))
 }

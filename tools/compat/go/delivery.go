@@ -48,8 +48,8 @@ func (all *latencies) add(record *kgo.Record) {
 	all.values = append(all.values, time.Since(due).Seconds()*1000)
 }
 
-// Waits for `count` values, removes them, and returns their median and 99th percentile.
-func (all *latencies) take(count int) (float64, float64) {
+// Waits for `count` values, removes them, and returns them in ascending order.
+func (all *latencies) take(count int) []float64 {
 	for deadline := time.Now().Add(2 * time.Minute); time.Now().Before(deadline); {
 		all.lock.Lock()
 		values := all.values
@@ -57,12 +57,16 @@ func (all *latencies) take(count int) (float64, float64) {
 			all.values = nil
 			all.lock.Unlock()
 			slices.Sort(values)
-			return values[len(values)/2], values[len(values)*99/100]
+			return values
 		}
 		all.lock.Unlock()
 		time.Sleep(5 * time.Millisecond)
 	}
 	panic("not all records have arrived")
+}
+
+func quantile(sorted []float64, share float64) float64 {
+	return sorted[int(share*float64(len(sorted)-1))]
 }
 
 func deliveryClient(options ...kgo.Opt) *kgo.Client {
@@ -122,10 +126,10 @@ func runDelivery(text string) {
 			key := strconv.AppendUint([]byte("user-"), random.Uint64()%loadKeys, 10)
 			producers[sent%len(producers)].Produce(context.Background(), &kgo.Record{Key: key, Value: value}, onAcknowledged)
 		}
-		result := map[string]any{"records": sent}
-		result["producerP50Ms"], result["producerP99Ms"] = acknowledged.take(sent)
-		if job.Groups > 0 {
-			result["p50Ms"], result["p99Ms"] = delivered.take(sent * job.Groups)
+		result := map[string]any{"records": sent, "producerP99Ms": quantile(acknowledged.take(sent), 0.99)}
+		sorted := delivered.take(sent * job.Groups)
+		for name, share := range map[string]float64{"p50Ms": 0.5, "p99Ms": 0.99, "p999Ms": 0.999, "maxMs": 1} {
+			result[name] = quantile(sorted, share)
 		}
 		say(result)
 	}
