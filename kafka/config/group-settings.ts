@@ -100,8 +100,8 @@ export const GROUP_SETTINGS: readonly Setting[] = [
     'The interval to which `share.rate.limit.records` applies.',
   ),
   int('share.rate.limit.records', 0, atLeast(0), CLUSTER).is(
-    'The most records of each topic that all members together receive in any interval of ' +
-      '`share.rate.limit.interval.ms`, or 0 for no limit.',
+    'The maximum number of records of each topic that all members together receive in any ' +
+      'interval of `share.rate.limit.interval.ms`, or 0 for no limit.',
   ),
   int('share.record.lock.duration.ms', 30_000, atLeast(1000), CLUSTER).is(
     'How long a member holds a record before the record is delivered again.',

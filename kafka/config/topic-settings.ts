@@ -139,7 +139,7 @@ const KAFKA_TOPIC_SETTINGS: readonly TopicSetting[] = [
       'decompress to 32 MiB plus twice `max.message.bytes`.',
   ),
   bool('remote.log.copy.disable', false, null, { level: 0 }).is(
-    'Whether a tiered topic uploads no more records. Those in its tier stay readable.',
+    'Whether a tiered topic stops uploading records. Uploaded records stay readable.',
   ),
   bool('remote.log.delete.on.disable', false, null, { level: 0 }).is(
     'Must be true to turn `remote.storage.enable` off, which deletes the records in the tier.',
@@ -225,7 +225,7 @@ export const TOPIC_SETTINGS: readonly TopicSetting[] = [
       'false. Turning it off needs `queue.retention.hold.bytes=0`.',
   ),
   int('queue.max.indexed.jobs', 2_000_000, between(1, 50_000_000), { level: 0 }).is(
-    'The most unfinished jobs with a delay or an ID in one partition. Further ones are rejected.',
+    'The maximum number of unfinished jobs with a delay or an ID that one partition accepts.',
   ),
   long('queue.retention.hold.bytes', 10_737_418_240, atLeast(0), { level: 0 }).is(
     'How many bytes of one partition are kept beyond the retention limits for unfinished jobs. ' +

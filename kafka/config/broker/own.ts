@@ -13,8 +13,8 @@ import {
 
 export const OWN_SETTINGS: readonly Setting[] = [
   int('broker.slow.threshold.ms', SLOW_THRESHOLD_MS, atLeast(0), CLUSTER).is(
-    'The delay of a disk, a link or the CPU from which a node that is much slower than its ' +
-      'peers is [demoted](../operate/slow-nodes.md). With 0, no node counts as slow.',
+    'A node is [demoted](../operate/slow-nodes.md) if the delay of its disk, links or CPU ' +
+      'exceeds this and is much longer than that of its peers. With 0, no node counts as slow.',
   ),
   text('cluster.id', null, null, FIXED).is(
     'The ID of a new cluster, as 22 base64url characters. If not set, the first controller ' +

@@ -37,8 +37,8 @@ export const TOPICS_SETTINGS: readonly Setting[] = [
       'partitions in every fetch.',
   ),
   int('num.io.threads', 8, atLeast(1), CLUSTER).is(
-    'The most threads that decompress and validate large batches. A node starts at most one for ' +
-      'each available CPU, and for each 256 MiB of a memory limit.',
+    'The maximum number of threads that decompress and validate large batches. A node starts ' +
+      'at most one for each available CPU, and for each 256 MiB of a memory limit.',
   ),
   int('num.partitions', 1, atLeast(1), FIXED).is(
     'The partition count of a topic that is created without one.',
