@@ -1,6 +1,6 @@
 /**
  * Assembles a complete metadata log from partly corrupt copies, and decides whether a member may
- * continue with it under its old identity. See docs/internals/replica-integrity.md.
+ * continue with it under its old identity. See docs/internals/metadata-repair.md.
  *
  * All entries of a term come from one leader. Two copies that both have an entry of some term
  * therefore agree on everything before it, and can fill each other's gaps there.
