@@ -6,6 +6,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
+import { planNodes } from '../../cli/dev/dev-node.ts'
 import { loadSettings } from '../../kafka/config/load.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { printedExamples } from './examples.ts'
@@ -57,6 +58,18 @@ describe('README.md', () => {
   })
 
   it('has a startCluster() example that passes', () => runNode(join(folder, 'failover.test.mjs')))
+
+  it('shows the addresses and directories of the nodes that npm start runs', () => {
+    const rows = codeBlocks('text')[0]!.split('\n').slice(1, 4)
+    assert.deepEqual(
+      rows.map((row) => row.trim().split(/ +/).slice(3)),
+      planNodes('.odradek', 3, 9092).map(({ id, kafka, httpPort }) => [
+        kafka,
+        `http://127.0.0.1:${httpPort}`,
+        `.odradek/${id}`,
+      ]),
+    )
+  })
 
   it('has a properties file that a node accepts', () => {
     const [text] = codeBlocks('properties')
