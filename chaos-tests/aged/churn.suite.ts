@@ -8,11 +8,11 @@ import { metadata } from '../../base/wire/messages/03-metadata.ts'
 import { findCoordinator } from '../../base/wire/messages/10-find-coordinator.ts'
 import { createTopics } from '../../base/wire/messages/19-create-topics.ts'
 import { BrokerConnection } from '../../libraries/client/connection.ts'
-import { PROBED_NODES, usageOf } from '../../tools/bench/aged/usage.ts'
 import { page } from '../../tools/rig/nodes.ts'
 import { sleep } from '../../tools/rig/processes.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
 import { CHURN_KINDS, type ChurnKind, type Client, LONG_MS, TOPICS } from './churn-kinds.ts'
+import { PROBED_NODES, usageOf } from './cluster/usage.ts'
 
 const HEAP_FLAGS = ['--max-old-space-size=96', '--max-semi-space-size=16']
 const SETTINGS = {

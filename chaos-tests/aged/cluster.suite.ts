@@ -1,12 +1,12 @@
-/** Asserts the counted work of each operation. The benchmark `aged` measures their times. */
+/** Asserts the counted work of each operation. */
 import assert from 'node:assert/strict'
 import { skip } from '../../base/testing/skip.ts'
-import { type AgedCluster, generateCluster, LIMIT_MS } from '../../tools/bench/aged/generator.ts'
-import { countLines, measure } from '../../tools/bench/aged/measure.ts'
-import { OPERATIONS, restart, settle } from '../../tools/bench/aged/operations.ts'
-import { PROBED_NODES, usageOf } from '../../tools/bench/aged/usage.ts'
 import { PREVIOUS_RELEASE } from '../../tools/rig/releases.ts'
 import { prepareRelease, Unavailable } from '../../tools/rig/toolchains.ts'
+import { type AgedCluster, generateCluster, LIMIT_MS } from './cluster/generator.ts'
+import { countLines, measure } from './cluster/measure.ts'
+import { OPERATIONS, restart, settle } from './cluster/operations.ts'
+import { PROBED_NODES, usageOf } from './cluster/usage.ts'
 
 const DAMAGE = /"event":"log\.(corrupt_|indexes_rebuilt|epochs_rebuilt|offline|uncleanable)/
 

@@ -14,8 +14,8 @@ import { Cleaner } from '../../storage/log/compaction/cleaner.ts'
 import { LogShared } from '../../storage/log/files/shared-resources.ts'
 import { DEFAULT_LOG_CONFIG, PartitionLog, ReadPlan } from '../../storage/log/partition-log.ts'
 import { LogProbe } from '../../storage/log/probe.ts'
-import { batchesOf, DAY_MS, type History, timestampAt } from '../../tools/bench/aged/history.ts'
 import { retainedMemory } from '../../tools/rig/heap.ts'
+import { batchesOf, DAY_MS, type History, timestampAt } from './cluster/history.ts'
 
 const DIRECTORY = '/data/t-0'
 const FIRST = `${DIRECTORY}/00000000000000000000`

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import kafkajs from 'kafkajs'
 import { skip } from '../../base/testing/skip.ts'
-import { PROBED_NODES, type Usage, usageOf } from '../../tools/bench/aged/usage.ts'
 import { page } from '../../tools/rig/nodes.ts'
 import { sleep } from '../../tools/rig/processes.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
+import { PROBED_NODES, type Usage, usageOf } from './cluster/usage.ts'
 
 const DURATION_MS = Number(process.env['SOAK_MINUTES'] ?? 25) * 60_000
 const SAMPLES = 60

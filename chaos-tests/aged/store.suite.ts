@@ -27,11 +27,11 @@ import {
   summaryKey,
 } from '../../node/backup/catalog.ts'
 import { emptyRange, type StoredRange, tierDirectory } from '../../storage/tier/format.ts'
-import { PROBED_NODES, usageOf } from '../../tools/bench/aged/usage.ts'
 import { runCommand } from '../../tools/rig/command.ts'
 import { metric } from '../../tools/rig/nodes.ts'
 import { type ServerProcess, temporaryDirectory } from '../../tools/rig/processes.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
+import { PROBED_NODES, usageOf } from './cluster/usage.ts'
 import {
   bucketOf,
   DAY_MS,

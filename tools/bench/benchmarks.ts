@@ -7,7 +7,6 @@ import { until } from '../../base/testing/until.ts'
 import { prepareServer } from '../rig/processes.ts'
 import { ServerGroup } from '../rig/server-group.ts'
 import { createTopics, makeTopic, type NewTopic, waitUntilWritable } from '../rig/wire.ts'
-import { AGED_BENCHMARKS } from './aged/aged.ts'
 import { anyRequestsBenchmark } from './broker/any-requests.ts'
 import { authenticationBenchmark } from './broker/authentication.ts'
 import { authorizationBenchmark } from './broker/authorization.ts'
@@ -456,7 +455,6 @@ export const BENCHMARKS: readonly Benchmark[] = [
   ...KEYED_BENCHMARKS,
   ...BULK_BENCHMARKS,
   CONSUMER_RATES,
-  ...AGED_BENCHMARKS,
   ...CHURN_BENCHMARKS,
   SHARE_GROUP_BENCHMARK,
   { name: 'start-3', startsOwnServers: true, runs: 3, inShort: false, run: groupStartBenchmark },

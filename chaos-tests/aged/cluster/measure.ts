@@ -1,7 +1,7 @@
 /** Measures an operation on an aged cluster, beside a KafkaJS producer that must carry on. */
 import { readFileSync } from 'node:fs'
 import kafkajs from 'kafkajs'
-import { sleep } from '../../rig/processes.ts'
+import { sleep } from '../../../tools/rig/processes.ts'
 import type { AgedCluster } from './generator.ts'
 import type { Figures, Operation } from './operations.ts'
 import { usageOf } from './usage.ts'

@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { PROGRAM } from '../../../base/testing/program.ts'
-import type { ServerProcess } from '../../rig/processes.ts'
-import type { GroupOptions } from '../../rig/server-group.ts'
+import type { ServerProcess } from '../../../tools/rig/processes.ts'
+import type { GroupOptions } from '../../../tools/rig/server-group.ts'
 
 export interface Usage {
   /** The longest block of the event loop since the previous reading, plus up to 10 ms. */

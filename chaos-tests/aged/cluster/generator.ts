@@ -39,8 +39,8 @@ import {
   WATERMARKS,
 } from '../../../storage/log/files/checkpoints.ts'
 import { segmentName } from '../../../storage/log/segment/segment.ts'
-import { temporaryDirectory } from '../../rig/processes.ts'
-import { ServerGroup } from '../../rig/server-group.ts'
+import { temporaryDirectory } from '../../../tools/rig/processes.ts'
+import { ServerGroup } from '../../../tools/rig/server-group.ts'
 import { type History, writeHistory } from './history.ts'
 import { PROBED_NODES } from './usage.ts'
 
