@@ -14,8 +14,8 @@ export interface ClientOptions extends LibraryOptions {
   /** `ready` waits while this many bytes are unacknowledged. Default: 32 MiB. */
   readonly maxBufferedBytes?: number | undefined
   /**
-   * Whose placement of keys to follow. 'java' is also that of KafkaJS 2, and 'kafkajs-legacy' that
-   * of its earlier versions and its `LegacyPartitioner`. Default: 'java'.
+   * The client whose partitioner is used for keys. 'java' also matches KafkaJS 2, and
+   * 'kafkajs-legacy' matches KafkaJS 1 and its `LegacyPartitioner`. Default: 'java'.
    */
   readonly partitioner?: 'java' | 'librdkafka' | 'kafkajs-legacy' | undefined
   /** The client's rack, for fetching from a follower in that rack (KIP-392). */

@@ -15,6 +15,8 @@ const LIBRARIES = {
 } as const
 /** The compiler starts each top-level statement in the first column, after its comment. */
 const STATEMENT = /^(?:\/\*\*(?:(?!\*\/)[\s\S])*\*\/\n)?(\w.*(?:\n[ }\])>].*)*)/gm
+/** A member that only the library itself uses, with its comment. */
+const INTERNAL = /^ +\/\*\* (?:@internal|Internal:).*\n.*\n/gm
 const DECLARED = /^export (?:declare )?(?:abstract )?(?:interface|type|function|class|const) (\w+)/
 const FORWARDED = /^export (?:type )?(?:\*|\{([^}]*)\}) from '(.*)\.ts'/
 
@@ -57,7 +59,10 @@ function exportsOf(module: string): Map<string, string> {
     const name = DECLARED.exec(statement!)?.[1]
     const [, names, path] = FORWARDED.exec(statement!) ?? []
     if (name !== undefined) {
-      const text = whole.replace(/^export (declare )?/m, '').replace(/^ +#private;\n/m, '')
+      const text = whole
+        .replace(/^export (declare )?/m, '')
+        .replace(/^ +#private;\n/m, '')
+        .replaceAll(INTERNAL, '')
       found.set(name, found.has(name) ? `${found.get(name)}\n${text}` : text)
     }
     if (path === undefined) continue

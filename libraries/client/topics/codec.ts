@@ -197,7 +197,7 @@ const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 export function json<T>(..._: OnlyJson<T>): Codec<T>
 /**
  * Returns a JSON codec that validates with a Standard Schema, such as one of zod, valibot or
- * ArkType. It decodes to the schema's output, and refuses to encode what it could not decode.
+ * ArkType. It decodes to the schema's output, and encodes only values that it could decode.
  */
 export function json<T>(schema: StandardSchema<T>): Codec<T>
 export function json<T>(...[schema]: readonly unknown[]): Codec<T> {

@@ -24,7 +24,7 @@ export interface TimeOptions<K = unknown, V = unknown> {
   readonly quiet?: Duration | undefined
   /**
    * Makes the records of other partitions wait for a partition without new records, as windows and
-   * timers do. Set it if a producer writes records later than others write those of a later time.
+   * timers do. Set it if some producers lag behind the others, as when they replay history.
    */
   readonly strict?: boolean | undefined
   /**
@@ -33,9 +33,9 @@ export interface TimeOptions<K = unknown, V = unknown> {
    */
   readonly startAt?: 'earliest' | 'latest' | Date | number | undefined
   /**
-   * The partitioner of this topic and of those whose keys meet its keys. A record whose key is in
-   * another partition then fails, and 'any' accepts every placement. By default, the partitioner is
-   * inferred once, and such a record is processed and reported.
+   * The partitioner of this topic and of those that are co-partitioned with it. A record whose key
+   * is in another partition then fails, and 'any' accepts every placement. By default, the
+   * partitioner is inferred once, and such a record is processed and reported.
    */
   readonly partitioner?: 'java' | 'librdkafka' | 'kafkajs-legacy' | 'any' | undefined
 }
