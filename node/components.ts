@@ -4,6 +4,7 @@ import { Turn } from '../base/turn.ts'
 import { allocateProducerIds } from '../kafka/api/67-allocate-producer-ids.ts'
 import type { Broker } from '../kafka/broker.ts'
 import type { Settings } from '../kafka/config/settings.ts'
+import type { TopicValues } from '../kafka/config/topic-log-config.ts'
 import type { GroupCoordinator } from '../kafka/coordinator/group/group-coordinator.ts'
 import type { Tables } from '../kafka/coordinator/snapshots/table-store.ts'
 import type { TransactionCoordinator } from '../kafka/coordinator/transaction/transaction-coordinator.ts'
@@ -15,6 +16,7 @@ import type { SchemaRegistry } from '../kafka/registry/registry.ts'
 import { KafkaServer } from '../kafka/server/listener.ts'
 import type { AdmitState } from '../kafka/state-budget.ts'
 import type { RaftProbe } from '../raft/probe.ts'
+import type { Partition } from '../replication/partition.ts'
 import { ReplicationProbe } from '../replication/probe.ts'
 import type { LogStore } from '../storage/log/store/store.ts'
 import { NodeCluster } from './adapters/cluster.ts'
@@ -23,7 +25,6 @@ import { NodeController } from './adapters/controller.ts'
 import { NodeProducers } from './adapters/producers.ts'
 import { NodeQuotas } from './adapters/quotas.ts'
 import { NodeTopics } from './adapters/topics.ts'
-import { BACKUP_SERVICE } from './backup/calls.ts'
 import { NodeBackups } from './backup/node-backups.ts'
 import { ClientTelemetry } from './client-metrics/client-telemetry.ts'
 import { OtlpExporter } from './client-metrics/exporter.ts'
@@ -32,16 +33,17 @@ import type { ClusterMember, Endpoint } from './cluster-member.ts'
 import { Coordinators } from './coordination/coordinators.ts'
 import { autoCreation } from './coordination/internal-topics.ts'
 import { ProducerIds } from './coordination/producer-ids.ts'
-import { schemaRegistryOf, serveRegistry, withValidation } from './coordination/schema-registry.ts'
+import { schemaRegistryOf, withValidation } from './coordination/schema-registry.ts'
 import { HealthMonitor } from './health/monitor.ts'
 import { ClusterLags } from './health/samples/cluster-lags.ts'
 import { ClusterThroughput } from './health/samples/cluster-throughput.ts'
 import { GroupCensus } from './health/samples/group-census.ts'
 import { PartitionLags } from './health/samples/partition-lags.ts'
 import { ThroughputMeter } from './health/samples/throughput.ts'
-import { MIRROR_SERVICE, NodeMirror } from './mirror/node-mirror.ts'
+import { NodeMirror } from './mirror/node-mirror.ts'
 import { serverOptions } from './options.ts'
-import { Relay } from './relay/relay.ts'
+import { exchange } from './relay/exchange.ts'
+import { KAFKA_SERVICE, Relay } from './relay/relay.ts'
 import { DiskGenerations } from './replicas/disk-generations.ts'
 import { Partitions } from './replicas/partitions.ts'
 import { ProducerExpiration } from './replicas/producer-expiration.ts'
@@ -53,239 +55,124 @@ export abstract class Components {
   readonly identity: Identity
   readonly member: ClusterMember
   readonly quorum: RaftQuorum
+  readonly store: LogStore
+  readonly relay: Relay
+  protected readonly meter: ThroughputMeter
+  readonly throughput: ClusterThroughput
+  protected readonly producerExpiration: ProducerExpiration
+  /** Undefined if the node has no object store. */
+  readonly tier: NodeTier | undefined
+  readonly replicationProbe = new ReplicationProbe()
   readonly partitions: Partitions
+  protected readonly diskGenerations: DiskGenerations
+  readonly lags: ClusterLags
+  readonly schemas: SchemaRegistry
   readonly coordinators: Coordinators
   readonly groups: GroupCoordinator
   readonly transactions: TransactionCoordinator
   readonly tables: Tables
-  readonly clientState: ClientState
-  readonly server: KafkaServer
-  readonly store: LogStore
-  readonly replicationProbe = new ReplicationProbe()
-  readonly throughput: ClusterThroughput
-  readonly lags: ClusterLags
   readonly census: GroupCensus
-  readonly relay: Relay
-  readonly schemas: SchemaRegistry
-  readonly health: HealthMonitor
-  /** Undefined if the node has no object store. */
-  readonly tier: NodeTier | undefined
-  readonly backups: NodeBackups
   readonly mirror: NodeMirror
-  protected readonly meter: ThroughputMeter
-  protected readonly producerExpiration: ProducerExpiration
-  protected readonly diskGenerations: DiskGenerations
-  protected justStartedUntilMs = Number.NEGATIVE_INFINITY
+  readonly health: HealthMonitor
+  readonly backups: NodeBackups
   readonly #telemetry: ClientTelemetry | undefined
+  readonly server: KafkaServer
+  readonly clientState: ClientState
+  protected justStartedUntilMs = Number.NEGATIVE_INFINITY
 
+  /** Each component depends only on those above it, except for the calls in `cyclesOf`. */
   protected constructor(deps: Opened) {
-    const { world, settings, logger, store, member, identity } = deps
-    const { random } = world
-    const { quorum, client } = member
-    // Use cluster time, so that a wrong local clock does not end up in any record.
-    const clock = member.mesh.time.asClock()
-    const { nodeId } = settings
-    this.member = member
-    this.quorum = quorum
+    const { world, settings, store, member } = deps
+    const common = commonOf(deps)
+    const { clock, nodeId } = common
+    const cycles = cyclesOf(this)
     this.settings = settings
-    this.identity = identity
+    this.identity = deps.identity
+    this.member = member
+    this.quorum = member.quorum
     this.store = store
+
+    // Calls to other nodes.
+    this.relay = new Relay({ ...common, clock: world.clock })
     this.meter = new ThroughputMeter(nodeId)
-    this.throughput = new ClusterThroughput({
-      self: member.self,
-      meter: this.meter,
-      image: () => quorum.image,
-      peer: (id) => member.mesh.peer(id),
-    })
-    const turn = new Turn(clock)
-    const current = () => member.settings()
-    this.producerExpiration = new ProducerExpiration({ clock, store, settings: current })
-    const brokerEpoch = () => member.brokerEpoch(quorum.image)
-    const tier = NodeTier.open({
-      world,
-      logger,
-      member,
-      clusterId: identity.clusterId,
-      appendedBytes: () => store.probe.appendedBytes,
-    })
-    this.tier = tier
-    this.partitions = new Partitions(
-      {
-        nodeId,
-        store,
-        clock,
-        turn,
-        sizeDivisor: world.sizeDivisor,
-        logger,
-        probe: this.replicationProbe,
-        settingsOf: (topic) => withValidation(this.schemas, topic, settingsOf(topic, member)),
-        peers: member.replicaTransport(),
-        controller: client,
-        directories: deps.marks,
-        tier,
-        isDedicated: settings.clientListeners.length === 0,
-        askLogEnds: (id, questions) => member.logEnds.ask(id, questions),
-        readRange: (id, range) => member.rangeReads.read(id, range),
-        throttleRate: () => current().number('leader.replication.throttled.rate'),
-        moveRate: () => current().number('replica.alter.log.dirs.io.max.bytes.per.second'),
-        isRackAware: () => settings.optionalText('replica.selector.class') !== null,
-        leaseUntilMs: () => member.session.lease.untilMs,
-        leaseMs: () => longestLeaseMs(quorum.image, member.session.timeoutMs),
-        lagMaxMs: () => {
-          return world.maybe('isr.lag') ? 0 : current().number('replica.lag.time.max.ms')
-        },
-        brokerEpoch: (image) => member.brokerEpoch(image),
-      },
-      quorum.image,
-    )
-    const { partitions } = this
-    this.lags = new ClusterLags({
-      self: member.self,
-      clock,
-      local: new PartitionLags({
-        clock,
-        find: (topic, index) => partitions.find(topic, index),
-        blockedMs: (partition) => this.health.openTransactions.blockedMs(partition),
-        inFlight: (groupId, { topicId, index: partition }) =>
-          this.coordinators.shares.fetches.partitions.find({ groupId, topicId, partition })
-            ?.inFlight,
-      }),
-      image: () => quorum.image,
-      peer: (id) => member.mesh.peer(id),
-    })
-    const creation = autoCreation(settings, {
-      brokerCount: () => quorum.image.brokers.size,
-      internalTopic: (name) => this.coordinators.topic(name),
-    })
-    const controller = new NodeController(client, partitions)
-    const topics = new NodeTopics(partitions, controller, creation, (one) => termOf(one, member))
-    const producerIds = new ProducerIds(() =>
-      client.ask(allocateProducerIds, { brokerId: nodeId, brokerEpoch: brokerEpoch() }),
-    )
-    this.diskGenerations = new DiskGenerations({
-      nodeId,
-      clock,
-      logger,
-      marks: deps.marks,
-      controller: client,
-      brokerEpoch,
-      writtenBytes: () => store.probe.appendedBytes,
-    })
-    const common = { world, turn, settings, logger, partitions, topics, producerIds, member }
-    this.schemas = schemaRegistryOf({
-      ...common,
-      relay: () => this.relay,
-      refreshMetadata: () => isCurrent(quorum),
-    })
-    const schemas = this.schemas.writer
-    const admitState: AdmitState = (kind, creator, bytes) =>
-      member.budget.admit(kind, creator, bytes)
+    this.throughput = new ClusterThroughput({ ...common, meter: this.meter })
+
+    // The replicas.
+    this.producerExpiration = new ProducerExpiration({ clock, store, settings: common.current })
+    this.tier = NodeTier.open({ ...common, holdOf: cycles.holdOf })
+    this.partitions = partitionsOf(common, this, cycles)
+    this.diskGenerations = new DiskGenerations({ ...common, controller: member.client })
+    const { relay, tier, partitions } = this
+    this.lags = lagsOf(common, partitions, cycles)
+
+    // The state that is stored in internal topics.
+    const stored = { ...common, ...adaptersOf(common, partitions, cycles), partitions, relay }
+    this.schemas = schemaRegistryOf({ ...stored, refreshMetadata: () => isCurrent(member.quorum) })
     this.coordinators = new Coordinators({
-      ...common,
-      controller,
-      schemas,
+      ...stored,
+      schemas: this.schemas.writer,
       lags: this.lags,
-      admitState,
-      heapShortage: (bytes) => this.clientState.heapShortage(bytes),
+      heapShortage: cycles.heapShortage,
     })
-    const { groups, transactions, shares, tables } = this.coordinators
-    this.groups = groups
-    this.transactions = transactions
-    this.tables = tables
-    this.census = new GroupCensus({
-      heapBytes: world.heapBytes,
-      clock,
-      groups,
-      image: () => quorum.image,
-    })
-    this.mirror = new NodeMirror({
-      ...common,
-      coordinators: this.coordinators,
-      ignoresCase: store.ignoresCase,
-      clusterId: identity.clusterId,
-      relay: () => this.relay,
-    })
+    const { schemas, coordinators } = this
+    this.groups = coordinators.groups
+    this.transactions = coordinators.transactions
+    this.tables = coordinators.tables
+
+    // The services that use both.
+    this.census = new GroupCensus({ ...common, heapBytes: world.heapBytes, groups: this.groups })
+    this.mirror = new NodeMirror({ ...stored, coordinators })
     this.health = new HealthMonitor({
+      ...stored,
       clock: world.clock,
       disk: world.disk,
-      coordinators: this.coordinators,
-      settings,
-      store,
-      partitions,
-      member,
+      coordinators,
       tier,
       mirror: this.mirror,
-      connections: () => this.server.counts,
+      connections: cycles.connections,
     })
-    this.backups = new NodeBackups({
-      ...common,
-      tier,
-      coordinators: this.coordinators,
-      ignoresCase: store.ignoresCase,
-      relay: () => this.relay,
-    })
+    this.backups = new NodeBackups({ ...stored, coordinators, tier })
     this.#telemetry = telemetryOf(deps)
+
+    // The Kafka server, and the limit on the state that its clients create.
+    this.server = serverOf(common, this.#broker(stored), relay)
+    this.clientState = new ClientState({ ...stored, coordinators, schemas, server: this.server })
+  }
+
+  /** Returns the node as the handlers of the Kafka APIs see it. */
+  #broker(deps: Common & Adapters): Broker {
+    const { world, member, nodeId, clock, controller, topics, producerIds, admitState } = deps
+    const { quorum, partitions, groups } = this
+    const { shares } = this.coordinators
     const cluster = new NodeCluster({
-      nodeId,
-      clusterId: identity.clusterId,
-      clock,
+      ...deps,
       disk: world.disk,
       quorum,
-      store,
       partitions,
       health: this.health,
       contact: () => member.mesh.contact(),
       isUnreachable: (id) => member.mesh.contactWith(id) === 'unreachable',
       hasJustStarted: () => clock.monotonicMs() < this.justStartedUntilMs,
     })
-    const broker: Broker = {
+    return {
       data: partitions,
       cluster,
       controller,
       topics,
-      configs: new NodeConfigs({ nodeId, partitions, settings: current }),
+      configs: new NodeConfigs({ nodeId, partitions, settings: deps.current }),
       groups,
       shareGroups: groups.share,
       shareFetches: shares.fetches,
       queues: shares.queues,
       backups: this.backups,
       mirror: this.mirror,
-      transactions,
+      transactions: this.transactions,
       producers: new NodeProducers(partitions, producerIds, admitState, clock),
       quotas: new NodeQuotas(quorum),
       authorizer: member.authorizer,
       users: member.users,
       telemetry: this.#telemetry,
     }
-    world.workers?.limit?.(() => current().number('num.io.threads'))
-    const { network, workers, heapBytes } = world
-    this.server = new KafkaServer(
-      { network, workers, heapBytes, clock, turn, logger, random },
-      broker,
-      serverOptions(settings),
-    )
-    this.server.limitConnections(deps.descriptors.clientConnections)
-    this.relay = new Relay({
-      self: member.self,
-      clock: world.clock,
-      server: this.server,
-      peer: (id) => member.mesh.peer(id),
-    })
-    const { coordinators, relay } = this
-    this.clientState = new ClientState({
-      world,
-      member,
-      store,
-      partitions,
-      server: this.server,
-      coordinators,
-      relay,
-      schemas: this.schemas,
-    })
-    if (tier) tier.holdOf = (...log) => shares.queues.holdOf(...log)
-    serveRegistry(this.relay, this.schemas, member.quorum)
-    this.relay.serve(BACKUP_SERVICE, (_user, request) => this.backups.serve(request))
-    this.relay.serve(MIRROR_SERVICE, (_user, request) => this.mirror.serve(request))
   }
 
   /** The client listeners, with the bound port where the settings specify 0. */
@@ -327,6 +214,117 @@ export abstract class Components {
     this.producerExpiration.close()
     await this.diskGenerations.close()
   }
+}
+
+type Cycles = ReturnType<typeof cyclesOf>
+type Common = ReturnType<typeof commonOf>
+type Adapters = ReturnType<typeof adaptersOf>
+
+/** The calls to a component that is built after its caller. No constructor may make them. */
+function cyclesOf(node: Components) {
+  return {
+    /** The tier keeps the records of delayed jobs. */
+    holdOf: (topic: string, index: number) => node.coordinators.shares.queues.holdOf(topic, index),
+    /** Partitions validate records against the registry, which is itself stored in a partition. */
+    withValidation: (topic: string, of: TopicValues) => withValidation(node.schemas, topic, of),
+    /** Lag allows for open transactions, and for the records that a share group has acquired. */
+    blockedMs: (partition: Partition) => node.health.openTransactions.blockedMs(partition),
+    inFlight: (groupId: string, { topicId, index: partition }: Partition) =>
+      node.coordinators.shares.fetches.partitions.find({ groupId, topicId, partition })?.inFlight,
+    /** An internal topic is created with the settings that its coordinator defines. */
+    internalTopic: (name: string) => node.coordinators.topic(name),
+    /** A coordinator loads its state only if the heap can hold it. */
+    heapShortage: (bytes: number) => node.clientState.heapShortage(bytes),
+    /** The health monitor samples the number of connections. */
+    connections: () => node.server.counts,
+  }
+}
+
+function commonOf(deps: Opened) {
+  const { store, member } = deps
+  // Use cluster time, so that a wrong local clock does not end up in any record.
+  const clock = member.mesh.time.asClock()
+  return {
+    ...deps,
+    clock,
+    turn: new Turn(clock),
+    self: member.self,
+    nodeId: deps.settings.nodeId,
+    clusterId: deps.identity.clusterId,
+    ignoresCase: store.ignoresCase,
+    /** The settings, including the dynamic ones. */
+    current: () => member.settings(),
+    image: () => member.quorum.image,
+    peer: (id: number) => member.mesh.peer(id),
+    brokerEpoch: () => member.brokerEpoch(member.quorum.image),
+    appendedBytes: () => store.probe.appendedBytes,
+  }
+}
+
+function partitionsOf(
+  { world, settings, logger, store, member, marks, nodeId, clock, turn, current }: Common,
+  { tier, replicationProbe }: Pick<Components, 'tier' | 'replicationProbe'>,
+  cycles: Cycles,
+): Partitions {
+  return new Partitions(
+    {
+      nodeId,
+      store,
+      clock,
+      turn,
+      sizeDivisor: world.sizeDivisor,
+      logger,
+      probe: replicationProbe,
+      settingsOf: (topic) => cycles.withValidation(topic, settingsOf(topic, member)),
+      peers: member.replicaTransport(),
+      controller: member.client,
+      directories: marks,
+      tier,
+      isDedicated: settings.clientListeners.length === 0,
+      askLogEnds: (id, questions) => member.logEnds.ask(id, questions),
+      readRange: (id, range) => member.rangeReads.read(id, range),
+      throttleRate: () => current().number('leader.replication.throttled.rate'),
+      moveRate: () => current().number('replica.alter.log.dirs.io.max.bytes.per.second'),
+      isRackAware: () => settings.optionalText('replica.selector.class') !== null,
+      leaseUntilMs: () => member.session.lease.untilMs,
+      leaseMs: () => longestLeaseMs(member.quorum.image, member.session.timeoutMs),
+      lagMaxMs: () => (world.maybe('isr.lag') ? 0 : current().number('replica.lag.time.max.ms')),
+      brokerEpoch: (image) => member.brokerEpoch(image),
+    },
+    member.quorum.image,
+  )
+}
+
+function lagsOf(common: Common, partitions: Partitions, cycles: Cycles): ClusterLags {
+  const { blockedMs, inFlight } = cycles
+  const find = (topic: string, index: number) => partitions.find(topic, index)
+  const local = new PartitionLags({ clock: common.clock, find, blockedMs, inFlight })
+  return new ClusterLags({ ...common, local })
+}
+
+/** The means by which coordinators and API handlers create topics, producer IDs and other state. */
+function adaptersOf(common: Common, partitions: Partitions, { internalTopic }: Cycles) {
+  const { settings, member, nodeId, image, brokerEpoch } = common
+  const brokerCount = () => image().brokers.size
+  const creation = autoCreation(settings, { brokerCount, internalTopic })
+  const controller = new NodeController(member.client, partitions)
+  const topics = new NodeTopics(partitions, controller, creation, (one) => termOf(one, member))
+  const producerIds = new ProducerIds(() =>
+    member.client.ask(allocateProducerIds, { brokerId: nodeId, brokerEpoch: brokerEpoch() }),
+  )
+  const admitState: AdmitState = (kind, creator, bytes) => member.budget.admit(kind, creator, bytes)
+  return { controller, topics, producerIds, admitState }
+}
+
+function serverOf(common: Common, broker: Broker, relay: Relay): KafkaServer {
+  const { world, settings, logger, clock, turn, current } = common
+  const { network, workers, heapBytes, random } = world
+  workers?.limit?.(() => current().number('num.io.threads'))
+  const deps = { network, workers, heapBytes, clock, turn, logger, random }
+  const server = new KafkaServer(deps, broker, serverOptions(settings))
+  server.limitConnections(common.descriptors.clientConnections)
+  relay.serve(KAFKA_SERVICE, (user, frame) => exchange({ clock: world.clock, server }, user, frame))
+  return server
 }
 
 /** Returns undefined if no endpoint for client metrics is configured. */

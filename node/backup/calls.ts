@@ -113,10 +113,10 @@ export function failureOf(error: unknown): Unavailable {
 type Handlers<T> = { [M in keyof T]: (argument: never) => Promise<unknown> }
 
 export class NodeCalls<T extends Handlers<T>> {
-  readonly #relay: () => Relay
+  readonly #relay: Relay
   readonly #service: string
 
-  constructor(relay: () => Relay, service: string) {
+  constructor(relay: Relay, service: string) {
     this.#relay = relay
     this.#service = service
   }
@@ -130,7 +130,7 @@ export class NodeCalls<T extends Handlers<T>> {
   ): Promise<Awaited<ReturnType<T[M]>>> {
     const body = Buffer.from(JSON.stringify([method, argument]))
     const call = { nodeId, user: NO_USER, service: this.#service, body, timeoutMs }
-    const response = await this.#relay().call(call)
+    const response = await this.#relay.call(call)
     if (response === undefined) {
       const message = `Node ${nodeId} did not respond in time`
       throw new Unavailable(REQUEST_TIMED_OUT, message)

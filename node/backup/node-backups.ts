@@ -25,7 +25,7 @@ import { restoreStatus } from './restore.ts'
 export interface NodeBackupsDeps extends Omit<BackupDeps, 'clock' | 'random' | 'tier' | 'calls'> {
   readonly world: World
   readonly tier: NodeTier | undefined
-  relay(): Relay
+  readonly relay: Relay
 }
 
 export class NodeBackups implements BackupsPort {
@@ -43,6 +43,7 @@ export class NodeBackups implements BackupsPort {
     const calls = new NodeCalls<Methods>(deps.relay, BACKUP_SERVICE)
     this.#deps = deps
     this.#calls = calls
+    deps.relay.serve(BACKUP_SERVICE, (_user, request) => this.serve(request))
     if (tier === undefined) {
       if (deps.member.settings().number('backup.interval.ms') < 0) return
       const message = `backup.interval.ms is set, but ${NO_STORE}`

@@ -12,6 +12,7 @@ import {
   overridesOf,
   RESOURCE,
 } from '../../kafka/metadata/image/image.ts'
+import type { RaftQuorum } from '../../kafka/metadata/quorum/raft-quorum.ts'
 import { REGISTRY_TOPIC } from '../../kafka/registry/records.ts'
 import { SchemaRegistry } from '../../kafka/registry/registry.ts'
 import { schemaFilter } from '../../kafka/registry/validation.ts'
@@ -35,13 +36,13 @@ export function schemaRegistryOf(deps: {
   readonly logger: Logger
   readonly topics: NodeTopics
   readonly member: Pick<ClusterMember, 'mesh' | 'quorum' | 'settings'>
-  relay(): Relay
+  readonly relay: Relay
   refreshMetadata(): Promise<boolean>
 }): SchemaRegistry {
-  const { world, turn, logger, topics, member, refreshMetadata } = deps
+  const { world, turn, logger, topics, member, relay, refreshMetadata } = deps
   const { name } = REGISTRY_TOPIC
   const topic = () => member.quorum.image.topics.get(name)
-  return new SchemaRegistry({
+  const registry = new SchemaRegistry({
     clock: member.mesh.time.asClock(),
     turn,
     logger,
@@ -57,7 +58,7 @@ export function schemaRegistryOf(deps: {
     call: (leaderId, body, timeoutMs) => {
       const nodeId = member.mesh.peers.reports.detourTo(leaderId) ?? leaderId
       const service = nodeId === leaderId ? REGISTRY_SERVICE : DETOUR_SERVICE
-      return deps.relay().call({ nodeId, user: NO_USER, service, body, timeoutMs })
+      return relay.call({ nodeId, user: NO_USER, service, body, timeoutMs })
     },
     createTopic: async () => {
       const errorCode = await topics.create(undefined, [name]).then(
@@ -72,6 +73,8 @@ export function schemaRegistryOf(deps: {
       return errorCode === NONE ? undefined : `${name} was not created (${errorName(errorCode)})`
     },
   })
+  serveRegistry(relay, registry, member.quorum)
+  return registry
 }
 
 function leaderIn(image: MetadataImage): number {
@@ -80,11 +83,7 @@ function leaderIn(image: MetadataImage): number {
 }
 
 /** Serves the calls that the registries of all nodes make to the leader. */
-export function serveRegistry(
-  relay: Relay,
-  registry: SchemaRegistry,
-  quorum: ClusterMember['quorum'],
-): void {
+function serveRegistry(relay: Relay, registry: SchemaRegistry, quorum: RaftQuorum): void {
   relay.serve(REGISTRY_SERVICE, (_user, request) => registry.serve(request))
   relay.serve(DETOUR_SERVICE, async (user, body) => {
     const call = { user, body, service: REGISTRY_SERVICE, timeoutMs: DETOUR_TIMEOUT_MS }

@@ -25,7 +25,7 @@ import { type MirrorMethods, MirrorService, type MirrorServiceDeps } from './mir
 import { PartitionCopy } from './partition-copy.ts'
 import { sourceClient, storedSecret } from './source-client.ts'
 
-export const MIRROR_SERVICE = 'mirror'
+const MIRROR_SERVICE = 'mirror'
 const TICK_MS = 200
 const METADATA_WAIT_MS = 5000
 /** A promotion ends all copies concurrently, and their requests must not delay the heartbeats. */
@@ -33,7 +33,7 @@ const CONCURRENT_FINISHES = 32
 
 export interface NodeMirrorDeps extends Omit<MirrorServiceDeps, 'calls' | 'source'> {
   readonly logger: Logger
-  relay(): Relay
+  readonly relay: Relay
 }
 
 export class NodeMirror implements MirrorPort {
@@ -53,6 +53,7 @@ export class NodeMirror implements MirrorPort {
     const service = new MirrorService({ ...deps, calls, source: () => this.#feed().cluster })
     this.#deps = deps
     this.#calls = calls
+    deps.relay.serve(MIRROR_SERVICE, (_user, request) => this.#serve(request))
     this.#methods = {
       describe: (checksSource) => service.describe(checksSource),
       alter: (request) => service.alter(request),
@@ -114,7 +115,7 @@ export class NodeMirror implements MirrorPort {
     return this.#respond(() => this.#calls.call(this.#controllerId, 'alter', alteration))
   }
 
-  serve(body: Buffer): Promise<Buffer> {
+  #serve(body: Buffer): Promise<Buffer> {
     return serveCall(() => {
       if (!this.#isClosed) return this.#methods
       throw new Unavailable(NOT_CONTROLLER, `Node ${this.#deps.member.self.nodeId} is stopping`)

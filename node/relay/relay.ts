@@ -9,13 +9,11 @@ import type { Clock } from '../../base/clock.ts'
 import { unlessLate } from '../../base/clock.ts'
 import { RpcError, type RpcPeer } from '../../base/rpc.ts'
 import type { Subject } from '../../base/security/authorizer.ts'
-import type { KafkaServer } from '../../kafka/server/listener.ts'
 import { relayRequest, relayResponse } from '../../proto/codecs.ts'
 import type { RelayRequest } from '../../proto/generated/messages.ts'
 import { CLUSTER_RELAY } from '../../proto/methods.ts'
 import { type CallRoute, callRoute, unlessFailed } from '../peers/call-route.ts'
 import { helloOf, type SelfIdentity } from '../peers/hello.ts'
-import { exchange } from './exchange.ts'
 
 /** The service whose bodies are a Kafka request frame and its response frame. */
 export const KAFKA_SERVICE = 'kafka'
@@ -26,7 +24,6 @@ export type RelayService = (user: Subject, body: Buffer) => Promise<Buffer>
 export interface RelayDeps {
   readonly self: SelfIdentity
   readonly clock: Clock
-  readonly server: Pick<KafkaServer, 'acceptAuthenticated'>
   peer(nodeId: number): RpcPeer
 }
 
@@ -49,7 +46,6 @@ export class Relay {
     this.answer = callRoute(deps.self, [relayRequest, relayResponse], (request) =>
       this.#answer(request),
     )
-    this.serve(KAFKA_SERVICE, (user, frame) => exchange(deps, user, frame))
   }
 
   serve(name: string, service: RelayService): void {

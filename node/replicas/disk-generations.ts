@@ -31,7 +31,7 @@ export interface DiskGenerationsDeps {
   /** This node's broker epoch, or -1 while it is not registered. */
   brokerEpoch(): number
   /** Total bytes written to the logs. */
-  writtenBytes(): number
+  appendedBytes(): number
 }
 
 export class DiskGenerations {
@@ -75,9 +75,9 @@ export class DiskGenerations {
 
   async #increment(): Promise<void> {
     const { nodeId: brokerId, marks, controller, logger } = this.#deps
-    const writtenBytes = this.#deps.writtenBytes()
+    const appendedBytes = this.#deps.appendedBytes()
     const brokerEpoch = this.#deps.brokerEpoch()
-    if (writtenBytes === this.#knownBytes || brokerEpoch < 0) return
+    if (appendedBytes === this.#knownBytes || brokerEpoch < 0) return
     try {
       const counted = marks.advanceGeneration()
       this.#writing = counted.catch(() => {})
@@ -85,7 +85,7 @@ export class DiskGenerations {
       if (this.#isClosed) return
       const report = { brokerId, brokerEpoch, diskGeneration }
       const { errorCode } = await controller.ask(noteDiskGeneration, report)
-      if (errorCode === NONE) this.#knownBytes = writtenBytes
+      if (errorCode === NONE) this.#knownBytes = appendedBytes
     } catch (error) {
       logger.debug('Failed to report the disk generation to the controller', {
         event: 'broker.disk_generation_unreported',

@@ -51,6 +51,7 @@ export interface NodeTierDeps {
   readonly logger: Logger
   readonly clusterId: string
   readonly member: Pick<ClusterMember, 'settings' | 'quorum' | 'client' | 'mesh' | 'brokerEpoch'>
+  readonly holdOf: Required<LedPartitionDeps>['holdOf']
   appendedBytes(): number
 }
 
@@ -67,8 +68,6 @@ export class NodeTier implements TierAccess {
   readonly checkIntervalMs: number
   /** Set by the node's backups. */
   copyOf: LedPartitionDeps['copyOf'] = () => undefined
-  /** Set by the node, whose queues are created after the tier. */
-  holdOf: LedPartitionDeps['holdOf']
   /** Starts the controller's periodic work. */
   onTick: (() => void) | undefined
   readonly #deps: NodeTierDeps
@@ -122,7 +121,7 @@ export class NodeTier implements TierAccess {
       maybe: world.maybe,
       uploads: this.uploads,
       restores: new Slots(CONCURRENT_RESTORES),
-      holdOf: (...partition) => this.holdOf?.(...partition),
+      holdOf: deps.holdOf,
       recoveryId: () => this.#image.recoveryId ?? '',
       expiryTimeMs: () => member.mesh.time.nowMs(),
       uploadIntervalMs: () => member.settings().number('remote.log.upload.interval.ms'),
