@@ -5,7 +5,7 @@ import { bestController, outsideMajority } from './connectivity.ts'
 const graphs = fc.integer({ min: 2, max: 8 }).chain((count) => {
   const id = fc.nat(count - 1)
   return fc.record({
-    costs: fc.array(fc.integer({ min: 1, max: 10 }), { minLength: count, maxLength: count }),
+    costs: fc.array(fc.tuple(fc.nat(1), fc.nat(10)), { minLength: count, maxLength: count }),
     // A voter with the ID `count` is down.
     voters: fc.uniqueArray(fc.nat(count), { minLength: 1 }),
     failures: fc.array(fc.record({ from: id, to: id }).filter(({ from, to }) => from !== to)),
@@ -22,12 +22,14 @@ describe('kafka/metadata/fitness/connectivity', () => {
         if (failures.some(({ from, to }) => inside.includes(from) && inside.includes(to)))
           return NaN
         if (2 * voters.filter((id) => inside.includes(id)).length <= voters.length) return NaN
-        return outside.reduce((sum, id) => sum + costs[id]!, 0)
+        // The first criterion outweighs the second one of all nodes together.
+        return outside.reduce((sum, id) => sum + 100 * costs[id]![0] + costs[id]![1], 0)
       }
       const all = Array.from({ length: 2 ** costs.length }, (_, bits) =>
         costOf(running.filter((id) => (bits >> id) % 2 === 1)),
       )
-      const chosen = outsideMajority({ running, voters, failures, costOf: (id) => costs[id]! })
+      const criteria = [0, 1].map((at) => (id: number) => costs[id]![at]!)
+      const chosen = outsideMajority({ running, voters, failures, criteria })
       assert.equal(costOf(chosen), Math.min(...all.filter((cost) => !Number.isNaN(cost))))
     })
     fc.assert(property, { numRuns: 300 })
@@ -37,7 +39,7 @@ describe('kafka/metadata/fitness/connectivity', () => {
     const running = Array.from({ length: 100 }, (_, id) => id)
     const failures = running.slice(0, 45).map((from) => ({ from, to: from + 45 }))
     assert.equal(
-      outsideMajority({ running, voters: [97, 98, 99], failures, costOf: () => 1 })?.length,
+      outsideMajority({ running, voters: [97, 98, 99], failures, criteria: [() => 1] })?.length,
       45,
     )
   })

@@ -32,8 +32,8 @@ export interface MajorityFacts {
   readonly running: readonly number[]
   readonly voters: readonly number[]
   readonly failures: readonly Direction[]
-  /** The harm of doing without a node. It must be positive. */
-  costOf(nodeId: number): number
+  /** The costs of doing without a node, where `true` costs 1. A later one only breaks a tie. */
+  readonly criteria: readonly ((nodeId: number) => number | boolean)[]
 }
 
 /** The search is exponential, so a large and badly damaged graph gets the best choice so far. */
@@ -47,14 +47,14 @@ export const involves = ({ from, to }: Direction, nodeId: number): boolean =>
  * include a majority of the voters, or undefined if no such majority exists.
  */
 export function outsideMajority(facts: MajorityFacts): readonly number[] | undefined {
-  const { running, voters, costOf } = facts
+  const { running, voters, criteria } = facts
   const spareVoters = voters.filter((id) => running.includes(id)).length - (voters.length >> 1) - 1
-  const costs = new Map(running.map((id) => [id, costOf(id)]))
-  let best: { readonly outside: readonly number[]; readonly cost: number } | undefined
+  const costs = criteria.map((costOf) => new Map(running.map((id) => [id, Number(costOf(id))])))
+  let best: { readonly outside: readonly number[]; readonly cost: readonly number[] } | undefined
   let steps = 0
   const search = (outside: readonly number[], failures: readonly Direction[]): void => {
-    const cost = outside.reduce((sum, id) => sum + costs.get(id)!, 0)
-    if (++steps > STEPS_MAX || (best !== undefined && cost >= best.cost)) return
+    const cost = costs.map((byNode) => outside.reduce((sum, id) => sum + byNode.get(id)!, 0))
+    if (++steps > STEPS_MAX || (best !== undefined && !isLower(cost, best.cost))) return
     if (outside.filter((id) => voters.includes(id)).length > spareVoters) return
     const left = failures.filter(({ from, to }) => !outside.includes(from) && !outside.includes(to))
     if (left.length === 0) {
@@ -68,6 +68,11 @@ export function outsideMajority(facts: MajorityFacts): readonly number[] | undef
   }
   search([], facts.failures)
   return best?.outside
+}
+
+function isLower(cost: readonly number[], other: readonly number[]): boolean {
+  const deciding = cost.findIndex((one, at) => one !== other[at])
+  return deciding >= 0 && cost[deciding]! < other[deciding]!
 }
 
 /** Returns the node that has failed links with the most nodes, and those nodes. */

@@ -152,21 +152,20 @@ export function leastMissed(
   suspected = failures,
 ): readonly number[] | undefined {
   if (failures.length === 0) return []
-  const costOf = (id: number) => {
-    const isBroker = image.brokers.has(id) && !isDedicated(image.brokers.get(id)!, settings)
-    const isTrusted = isBroker && !demotedNodes(image).has(id)
-    const isSilent = suspected.some(({ from, to }) => from === id && to === controllerId)
-    const isServing = isTrusted && !isSilent && isActive(image, id) && !newcomers.includes(id)
-    // A node that cannot be called cannot lead, but it can still follow.
-    const faults = suspected.reduce(
-      (sum, { from, to }) => sum + (to === id ? 3 : from === id ? 2 : 0),
-      0,
-    )
-    // Each criterion outweighs the later ones of all nodes together.
-    const order = [isBroker, isServing, isTrusted, 1 / (1 + faults)].map(Number)
-    return order.reduce((cost, one) => cost * (running.length + 1) + one)
+  const isBroker = (id: number) =>
+    image.brokers.has(id) && !isDedicated(image.brokers.get(id)!, settings)
+  const isTrusted = (id: number) => isBroker(id) && !demotedNodes(image).has(id)
+  const silent = suspected.filter(({ to }) => to === controllerId).map(({ from }) => from)
+  const isServing = (id: number) =>
+    isTrusted(id) && !silent.includes(id) && isActive(image, id) && !newcomers.includes(id)
+  const linkHealth = (id: number) => {
+    const inbound = suspected.filter(({ to }) => to === id).length
+    const outbound = suspected.filter(({ from }) => from === id).length
+    // An inbound failure weighs more, because a node that cannot be called can follow but not lead.
+    return 1 / (1 + 3 * inbound + 2 * outbound)
   }
-  return outsideMajority({ running, voters: voters(), failures, costOf })
+  const criteria = [isBroker, isServing, isTrusted, linkHealth]
+  return outsideMajority({ running, voters: voters(), failures, criteria })
 }
 
 /** Returns the voter that should be the controller, which is the present one if none is better. */
