@@ -164,4 +164,10 @@ export const FIXED_BUGS: readonly Bug[] = [
     mutation: never,
     test: 'chaos-tests/sim/scenarios/intact-logs.slow.test.js',
   },
+  {
+    id: 'operator-copies-broken-identity',
+    name: 'the simulated operator puts back a meta.properties that it has truncated',
+    file: 'chaos-tests/sim/faults/disk-actions.js',
+    mutation: never,
+  },
 ]

@@ -48,12 +48,18 @@ export interface Done {
 
 const NOTHING: Done = { what: 'skipped: nothing to act on' }
 const SPARED_COPY: Done = { what: 'skipped: this is the only intact copy' }
+const STILL_BROKEN: Done = { what: `skipped: ${META_PROPERTIES} has not been put back yet` }
 
 export class DiskWork {
   readonly #copies: SurvivingCopies
   readonly #nowMs: () => number
   /** Nodes whose metadata was restored from a backup and that have not started since. */
   readonly #rolledBack = new Set<SimNode>()
+  /**
+   * Nodes whose `meta.properties` the operator has yet to put back. Their disks are left alone,
+   * because a copy taken now would bring back the broken file after the intact one.
+   */
+  readonly #withoutIdentity = new Set<SimNode>()
   #diskCount = 0
 
   constructor(copies: SurvivingCopies, nowMs: () => number) {
@@ -62,7 +68,8 @@ export class DiskWork {
   }
 
   /** Takes the backup that a `restore` action puts back later. */
-  save(node: SimNode, act: Restore): SavedFiles {
+  save(node: SimNode, act: Restore): SavedFiles | undefined {
+    if (this.#withoutIdentity.has(node)) return undefined
     const folder = folderOf(node, act)
     const paths = {
       node: node.directories,
@@ -75,6 +82,8 @@ export class DiskWork {
 
   do(act: DiskAct, nodes: readonly SimNode[], saved?: SavedFiles): Done {
     const node = nodes[0]!
+    // Mutation test: operator-copies-broken-identity
+    if (this.#withoutIdentity.has(node)) return STILL_BROKEN
     switch (act.name) {
       case 'add-disk':
         return { what: nodes.map((one) => this.#addDisk(one, act.isInFront)).join(', ') }
@@ -181,7 +190,9 @@ export class DiskWork {
     const path = `${diskOf(node, { disk: Math.floor(act.draw * DISKS_MAX) })}/${META_PROPERTIES}`
     if (!node.host.disk.exists(path)) return NOTHING
     const copy = node.host.copy(path)
+    this.#withoutIdentity.add(node)
     const comesBack = () => {
+      this.#withoutIdentity.delete(node)
       if (node.host.disk.exists(path.slice(0, path.lastIndexOf('/')))) node.host.replace(path, copy)
       return `${path} is back`
     }
