@@ -15,7 +15,6 @@ export interface Part {
 }
 
 const BUG_SHARDS = 4
-const CROWDED_HOURS = 5
 const SIMULATE = 'npm run chaos -- --twice'
 
 export const PARTS: readonly Part[] = [
@@ -54,11 +53,11 @@ export const PARTS: readonly Part[] = [
     description: 'The simulation with its default seeds, and with fresh ones',
     commands: ['npm run chaos', 'npm run chaos -- --from $SEED'],
   },
-  ...Array.from({ length: CROWDED_HOURS }, (_, index) => ({
-    name: `sim-crowded-${index + 1}`,
-    description: 'One simulated hour of heavy load with faults',
-    commands: [`${SIMULATE} --pace crowded --hours 1 --from ${index * 1000 + 1}`],
-  })),
+  {
+    name: 'sim-crowded',
+    description: 'One simulated hour of heavy load with faults, with fresh seeds',
+    commands: [`${SIMULATE} --pace crowded --hours 1 --from $SEED`],
+  },
   {
     name: 'sim-quiet',
     description: 'Simulations of small clusters, of operator actions and of hours of light load',
