@@ -4,6 +4,7 @@ import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../base/security/acls.ts'
 import { shortOrLong } from '../../base/testing/test-run.ts'
+import { workOf } from '../../base/testing/work.ts'
 import {
   GROUP_AUTHORIZATION_FAILED,
   INVALID_REQUEST,
@@ -279,51 +280,6 @@ describe('a node with authorization', () => {
     assert.deepEqual(audited('Metadata'), ['auto-0', 'auto-1', 'auto-2'])
   })
 })
-
-type Method = (this: unknown[], ...args: unknown[]) => unknown
-
-const SCANS = [
-  'includes',
-  'indexOf',
-  'lastIndexOf',
-  'find',
-  'findIndex',
-  'some',
-  'every',
-  'filter',
-  'map',
-  'flatMap',
-  'concat',
-  'join',
-]
-
-/** Counts the elements of the arrays that are scanned, and Set and Map accesses, during `run`. */
-async function workOf(run: () => Promise<unknown>): Promise<number> {
-  let work = 0
-  const restores: (() => void)[] = []
-  const count = (prototype: object, names: readonly string[], isScan: boolean) => {
-    const methods = prototype as Record<string, Method>
-    for (const name of names) {
-      const original = methods[name]!
-      methods[name] = function (...args) {
-        work += isScan ? this.length : 1
-        return original.apply(this, args)
-      }
-      restores.push(() => {
-        methods[name] = original
-      })
-    }
-  }
-  count(Array.prototype, SCANS, true)
-  count(Set.prototype, ['add', 'has'], false)
-  count(Map.prototype, ['get', 'set'], false)
-  try {
-    await run()
-  } finally {
-    for (const restore of restores) restore()
-  }
-  return work
-}
 
 const fieldsOf = (field: Field, version: number) =>
   Object.entries(field.fields ?? {}).filter(([, one]) => isPresent(one, version))

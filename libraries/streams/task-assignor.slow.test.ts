@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
 import { SEED, seeds, shortOrLong } from '../../base/testing/test-run.ts'
+import { workOf } from '../../base/testing/work.ts'
 import type { Assigned } from '../client/assignor.ts'
 import { processIdOf, TaskAssignor } from './task-assignor.ts'
 
@@ -233,20 +234,15 @@ describe('libraries/streams/task-assignor', () => {
     assert.equal(processIdOf(assignor.subscribe(['orders'], [], -1)), 'abc')
   })
 
-  it('takes time in proportion to the number of partitions', () => {
-    const cpuTimeOf = (count: number) => {
-      const shape = { counts: new Map([['orders', count]]), together: [] }
-      const group = new Group(new SimRandom(3), shape)
-      for (let at = 0; at < 50; at++) group.join(`process-${at}`)
-      group.settle()
-      group.join('late')
-      const before = process.cpuUsage()
-      group.round()
-      const { user, system } = process.cpuUsage(before)
-      return user + system
-    }
-    // A ratio holds on a slow machine too. Quadratic growth would give about 100.
-    const ratio = cpuTimeOf(10_000) / cpuTimeOf(1000)
-    assert.ok(ratio < 50, `ten times the partitions took ${ratio} times as long`)
+  it('assigns many partitions without scanning all of them for each one', async () => {
+    const count = 10_000
+    const shape = { counts: new Map([['orders', count]]), together: [] }
+    const group = new Group(new SimRandom(3), shape)
+    for (let at = 0; at < 50; at++) group.join(`process-${at}`)
+    group.settle()
+    group.join('late')
+    // Only a task that moves may cost a scan, and one in 51 does.
+    const perPartition = (await workOf(() => group.round())) / count
+    assert.ok(perPartition < count / 5, `${perPartition} steps for each partition`)
   })
 })

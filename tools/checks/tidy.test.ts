@@ -111,11 +111,6 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['libraries/client/topics/codec.ts', 'Date', 'a type that JSON does not preserve'],
   ['libraries/streams/flow/flow.test.ts', 'Date', 'a type that JSON does not preserve'],
   ['libraries/streams/flow/calls/each.test.ts', 'Date', 'a type that JSON does not preserve'],
-  [
-    'libraries/streams/task-assignor.slow.test.ts',
-    'process.cpuUsage',
-    'measures the CPU time of a large group',
-  ],
   ['libraries/streams/time/calendar.ts', 'Date', 'counts the days of a date'],
   ['libraries/streams/flow/source-options.ts', 'Date', 'the type of an option'],
   ['libraries/client/group/numeric-json.ts', 'node:zlib', 'synchronous and pure'],
