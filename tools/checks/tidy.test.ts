@@ -126,6 +126,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['libraries/client/options/connection-options.ts', 'node:tls', 'the types of its options'],
   ['libraries/client/options/host.ts', 'process.stderr', 'the default log'],
   ['libraries/client/observe/channels.ts', 'node:diagnostics_channel', 'only publishes events'],
+  ['libraries/client/produce/sender.test.ts', 'process.on node:timers/promises', 'a rejection'],
   ['libraries/client/types.ts', 'Date', 'a time that is passed in'],
   ['libraries/client/admin/types.ts', 'Date', 'a time that is passed in'],
   ['libraries/client/keep-alive/keep-alive.ts', '*', 'threads are not simulated'],
@@ -209,6 +210,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   kafkajs: [
     'tools/bench/clients/node-contenders.ts',
     'http/console/testing/',
+    'libraries/client/partitioner.test.ts',
     'chaos-tests/',
     'tools/compat/',
     'cli/dev/dev-secure.slow.test.ts',
@@ -251,6 +253,8 @@ const GRAPH: Readonly<Record<string, string>> = {
   'libraries/queue': 'base wire security client',
   'libraries/schemas': 'base client',
   kafka: 'base wire security log',
+  // The client's tests, which the client's own project excludes.
+  'libraries/client/testing/brokers': 'base wire security client kafka',
   'kafka/config': 'base wire security log',
   'kafka/metadata': 'base wire security raft log tier kafka config',
   'kafka/coordinator': 'base wire log kafka',
@@ -603,6 +607,7 @@ function importTests(findings: Findings, files: () => readonly SourceFile[]): vo
   it('keeps the libraries away from the broker', () => {
     findings((file) => {
       if (!file.path.startsWith('libraries/')) return []
+      if (file.path.startsWith('libraries/client/testing/brokers/')) return []
       return imports(file).flatMap(({ name, line }) => {
         const target = posix.join(posix.dirname(file.path), name)
         return /^(base|libraries)\//.test(target) ? [] : [`${file.path}:${line}: ${target}`]

@@ -30,7 +30,7 @@ export const FIXED_BUGS: readonly Bug[] = [
     name: 'a member commits positions of partitions that it has lost',
     file: 'libraries/client/group-member.js',
     mutation: never,
-    test: 'chaos-tests/client/group-member.test.js',
+    test: 'libraries/client/group-member.test.js',
   },
   {
     id: 'registration-gives-up',

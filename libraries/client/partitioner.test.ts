@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import * as zlib from 'node:zlib'
 import fc from 'fast-check'
 import kafkajs, { type PartitionerArgs } from 'kafkajs'
-import { PARTITIONERS } from '../../libraries/client/partitioner.ts'
+import { PARTITIONERS } from './partitioner.ts'
 
 const ofKafkaJs =
   (create: () => (given: PartitionerArgs) => number) => (key: Buffer, length: number) => {
@@ -15,7 +15,7 @@ const ofKafkaJs =
 /** A gzip stream ends with the CRC-32 and the length of its contents. */
 const crc32 = (key: Buffer) => zlib.gzipSync(key).subarray(-8).readUInt32LE()
 
-describe('the partitioners of odradek/client', () => {
+describe('libraries/client/partitioner', () => {
   for (const [name, expected] of Object.entries({
     java: ofKafkaJs(kafkajs.Partitioners.DefaultPartitioner),
     'kafkajs-legacy': ofKafkaJs(kafkajs.Partitioners.LegacyPartitioner),

@@ -2,13 +2,13 @@
  * A cluster for client tests: real servers on simulated hosts, backed by fake brokers that share
  * their topics and groups. Tests can move leaders, and kill, freeze or partition nodes.
  */
-import { SimWorld } from '../../../base/sim/world.ts'
-import { Turn } from '../../../base/turn.ts'
-import { fakeBroker } from '../../../kafka/api/testing/fake-broker.ts'
-import type { DataPort, NodeEndpoint, TopicPort } from '../../../kafka/broker.ts'
-import type { TopicDescription } from '../../../kafka/control.ts'
-import { KafkaServer } from '../../../kafka/server/listener.ts'
-import { Cluster } from '../../../libraries/client/cluster.ts'
+import { SimWorld } from '../../../../base/sim/world.ts'
+import { Turn } from '../../../../base/turn.ts'
+import { fakeBroker } from '../../../../kafka/api/testing/fake-broker.ts'
+import type { DataPort, NodeEndpoint, TopicPort } from '../../../../kafka/broker.ts'
+import type { TopicDescription } from '../../../../kafka/control.ts'
+import { KafkaServer } from '../../../../kafka/server/listener.ts'
+import { Cluster } from '../../cluster.ts'
 import { groupsOf, SharedGroup } from './fake-group.ts'
 import { PartitionView, SharedPartition } from './fake-partition-view.ts'
 

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { LEADER_EPOCH_AT, writeInt32 } from '../../base/wire/batch/batch-layout.ts'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
-import type { Cluster } from '../../libraries/client/cluster.ts'
-import { ClientError, KafkaError } from '../../libraries/client/errors.ts'
-import { Fetcher, type Truncation } from '../../libraries/client/fetcher.ts'
-import { FakeCluster } from './testing/fake-cluster.ts'
+import type { Cluster } from './cluster.ts'
+import { ClientError, KafkaError } from './errors.ts'
+import { Fetcher, type Truncation } from './fetcher.ts'
+import { FakeCluster } from './testing/brokers/fake-cluster.ts'
 
 describe('libraries/client/fetcher', () => {
   let fake: FakeCluster

@@ -7,8 +7,8 @@ import {
   baseOffsetAt,
   lastOffsetDeltaAt,
   leaderEpochAt,
-} from '../../../base/wire/batch/batch-layout.ts'
-import { OUT_OF_ORDER_SEQUENCE_NUMBER } from '../../../base/wire/errors.ts'
+} from '../../../../base/wire/batch/batch-layout.ts'
+import { OUT_OF_ORDER_SEQUENCE_NUMBER } from '../../../../base/wire/errors.ts'
 import type {
   AckWaiter,
   AppendOutcome,
@@ -17,8 +17,8 @@ import type {
   PartitionPort,
   ProduceOptions,
   ReadPlan,
-} from '../../../kafka/broker.ts'
-import { FakePartition } from '../../../kafka/server/testing/fake-partition.ts'
+} from '../../../../kafka/broker.ts'
+import { FakePartition } from '../../../../kafka/server/testing/fake-partition.ts'
 
 const PRODUCER_ID_AT = 43
 const BASE_SEQUENCE_AT = 53

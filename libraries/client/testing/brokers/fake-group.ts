@@ -1,6 +1,6 @@
 /** A minimal group coordinator whose state is shared by all nodes of a FakeCluster. */
-import type { NodeEndpoint } from '../../../kafka/broker.ts'
-import type { GroupsPort } from '../../../kafka/control.ts'
+import type { NodeEndpoint } from '../../../../kafka/broker.ts'
+import type { GroupsPort } from '../../../../kafka/control.ts'
 
 export class SharedGroup {
   coordinatorId = 1

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { QuotaTable, quotaKey } from '../../base/security/quotas.ts'
 import { decodeBatches } from '../../base/wire/batch/records.ts'
-import type { Cluster } from '../../libraries/client/cluster.ts'
-import { KafkaError } from '../../libraries/client/errors.ts'
-import { type Delivered, Producer, type ProducerOptions } from '../../libraries/client/producer.ts'
-import { FakeCluster } from './testing/fake-cluster.ts'
+import type { Cluster } from './cluster.ts'
+import { KafkaError } from './errors.ts'
+import { type Delivered, Producer, type ProducerOptions } from './producer.ts'
+import { FakeCluster } from './testing/brokers/fake-cluster.ts'
 
 const QUICK_FAILOVER_MS = 100
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
-import { realClock } from '../../base/real/clock.ts'
-import { Attempt } from '../../libraries/client/consume/attempt.ts'
-import { senderOf } from '../../libraries/client/produce/sender.ts'
-import { string } from '../../libraries/client/topics/codec.ts'
-import { topic } from '../../libraries/client/topics/topic.ts'
+import { realClock } from '../../../base/real/clock.ts'
+import { Attempt } from '../consume/attempt.ts'
+import { string } from '../topics/codec.ts'
+import { topic } from '../topics/topic.ts'
+import { senderOf } from './sender.ts'
 
-describe('odradek/client: a tracked attempt', () => {
+describe('libraries/client/produce/sender', () => {
   it('does not hide the failure of a send that its handler ignores', async () => {
     const words = topic('words', { value: string })
     const send = senderOf(realClock, undefined, () => Promise.reject(new Error('rejected')))

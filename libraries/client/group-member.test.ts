@@ -1,11 +1,11 @@
 /** Tests a group member while its coordinator moves, dies, loads or stops responding. */
 import assert from 'node:assert/strict'
-import type { Assignor } from '../../libraries/client/assignor.ts'
-import type { Cluster } from '../../libraries/client/cluster.ts'
-import { KafkaError } from '../../libraries/client/errors.ts'
-import { GroupMember } from '../../libraries/client/group-member.ts'
-import { RANGE } from '../../libraries/client/range-assignor.ts'
-import { FakeCluster } from './testing/fake-cluster.ts'
+import type { Assignor } from './assignor.ts'
+import type { Cluster } from './cluster.ts'
+import { KafkaError } from './errors.ts'
+import { GroupMember } from './group-member.ts'
+import { RANGE } from './range-assignor.ts'
+import { FakeCluster } from './testing/brokers/fake-cluster.ts'
 
 describe('libraries/client/group-member', () => {
   let fake: FakeCluster

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
 import { SEED } from '../../base/testing/test-run.ts'
-import { ClientError } from '../../libraries/client/errors.ts'
-import { splitAddress } from '../../libraries/client/nodes.ts'
-import { persist } from '../../libraries/client/retry.ts'
-import { FakeCluster } from './testing/fake-cluster.ts'
+import { ClientError } from './errors.ts'
+import { splitAddress } from './nodes.ts'
+import { persist } from './retry.ts'
+import { FakeCluster } from './testing/brokers/fake-cluster.ts'
 
 describe('libraries/client/cluster', () => {
   it('uses the first bootstrap address that responds', async () => {
