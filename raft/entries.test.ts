@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../base/sim/random.ts'
+import { collectionOf } from '../base/testing/retained-bytes.ts'
 import { SEED, shortOrLong } from '../base/testing/test-run.ts'
 import { EntryLog } from './entries.ts'
 import type { Entry } from './messages.ts'
@@ -148,6 +149,18 @@ describe('raft/entries', () => {
     log.append(voters(1, 1, [1, 2, 3]))
     const at = (position: number) => log.membershipAt(position).voters.length
     assert.deepEqual([at(0), at(1), at(2)], [1, 2, 3])
+  })
+
+  it('releases the memory of an evicted entry', async () => {
+    const log = logOf(new MemoryStorage(), 3)
+    for (let offset = 0; offset < 2; offset++) log.append(entry(offset, 1))
+    const isCollected = collectionOf(log.slice(0, 1, 100)[0]!.data)
+    log.writtenEnd = 2
+    log.commitTo(2)
+    log.appliedTo(2)
+    log.durableTo(2)
+    assert.ok(await isCollected())
+    assert.equal(log.cachedBytes, 3)
   })
 
   it('evicts only durable, applied entries, and then reads them from storage', () => {

@@ -38,9 +38,8 @@ export class EntryLog {
   readonly #options: EntryLogOptions
   readonly #terms: TermStart[]
   readonly #memberships: MembershipAt[]
-  /** The cached entries, contiguous up to the log end. Those before `#head` have been evicted. */
+  /** The cached entries, contiguous up to the log end. */
   #tail: Entry[] = []
-  #head = 0
   #tailBytes = 0
 
   constructor(options: EntryLogOptions) {
@@ -202,12 +201,11 @@ export class EntryLog {
   }
 
   #cut(position: number): void {
-    while (this.#tail.length > this.#head && endOf(this.#tail.at(-1)!) > position) {
+    while (this.#tail.length > 0 && endOf(this.#tail.at(-1)!) > position) {
       this.#tailBytes -= this.#tail.pop()!.data.length
     }
-    const last = this.#tail.length > this.#head ? this.#tail.at(-1)! : undefined
+    const last = this.#tail.at(-1)
     assert(last === undefined || endOf(last) === position, 'a truncation is at an entry boundary')
-    if (last === undefined) this.#clearTail()
     while ((this.#terms.at(-1)?.startOffset ?? -1) >= position) this.#terms.pop()
     while ((this.#memberships.at(-1)?.endOffset ?? -1) > position) this.#memberships.pop()
     this.endOffset = position
@@ -218,7 +216,8 @@ export class EntryLog {
   /** Replaces the whole log with a snapshot. */
   reset(snapshot: Snapshot): void {
     assert(snapshot.endOffset > this.commit, 'the snapshot is ahead of the log')
-    this.#clearTail()
+    this.#tail = []
+    this.#tailBytes = 0
     this.#terms.length = 0
     this.#memberships.length = 0
     const { endOffset, membership } = snapshot
@@ -295,35 +294,24 @@ export class EntryLog {
 
   evict(): void {
     const upTo = Math.min(this.applied, this.durableEnd)
-    while (this.#head < this.#tail.length) {
-      const entry = this.#tail[this.#head]!
+    let count = 0
+    for (const entry of this.#tail) {
       const isOver =
-        this.#tailBytes > this.#options.cacheBytes ||
-        this.#tail.length - this.#head > CACHED_ENTRIES_MAX
+        this.#tailBytes > this.#options.cacheBytes || this.#tail.length - count > CACHED_ENTRIES_MAX
       if (endOf(entry) > upTo || (!isOver && entry.baseOffset >= this.startOffset)) break
       this.#tailBytes -= entry.data.length
-      this.#head++
+      count++
     }
-    if (this.#head === this.#tail.length) this.#clearTail()
-    else if (this.#head > 1024 && this.#head * 2 > this.#tail.length) {
-      this.#tail = this.#tail.slice(this.#head)
-      this.#head = 0
-    }
-  }
-
-  #clearTail(): void {
-    this.#tail = []
-    this.#head = 0
-    this.#tailBytes = 0
+    this.#tail.splice(0, count)
   }
 
   get #tailStart(): number {
-    return this.#tail[this.#head]?.baseOffset ?? this.endOffset
+    return this.#tail[0]?.baseOffset ?? this.endOffset
   }
 
   /** Returns the index in `#tail` of the entry that contains `offset`. */
   #indexOf(offset: number): number {
-    let low = this.#head
+    let low = 0
     let high = this.#tail.length - 1
     while (low < high) {
       const middle = (low + high + 1) >> 1
