@@ -3,6 +3,9 @@ import type { Clock } from './clock.ts'
 
 const SLICE_MS = 2
 const SHARED_SLICE_MS = 5
+/** A replicated write takes several turns of the event loop, and waits for a slice in each. */
+export const BACKGROUND_SLICE_MS = 0.5
+const ITEMS_PER_STEP = 50
 
 /**
  * Resolves at the end of this turn of the event loop. It uses no timer, because timers that keep
@@ -21,6 +24,21 @@ export function finish<T>(steps: Steps<T>): T {
     const next = steps.next()
     if (next.done === true) return next.value
   }
+}
+
+/** Visits many cheap items in steps, so that the clock is not read for each. */
+export function* walk<T>(items: Iterable<T>, visit: (item: T) => void): Steps<void> {
+  let count = 0
+  for (const item of items) {
+    visit(item)
+    if (++count % ITEMS_PER_STEP === 0) yield
+  }
+  yield
+}
+
+/** Runs periodic work, which no client waits for, in short slices (decision 57). */
+export function inBackground<T>(clock: Clock, steps: Steps<T>): Promise<T> {
+  return new Slices(clock, BACKGROUND_SLICE_MS).finish(steps)
 }
 
 /** Times a loop. Workers that share an instance yield together and then share the next slice. */

@@ -52,7 +52,10 @@ describe('http: names that ACLs hide', () => {
     const folder = `${node.settings.logDirectories[0]}/${topic}-7.0a-stray`
     mkdirSync(folder)
     writeFileSync(`${folder}/0.log`, '')
-    await until('the folder is reported', () => node.health.warnings().length > 0)
+    await until('the folder is reported', async () => {
+      await node.health.refresh()
+      return node.health.warnings().length > 0
+    })
     // No real fault causes every kind of finding.
     const symptoms = new Symptoms()
     const explain = () => ({ evidence: topic, action: topic })

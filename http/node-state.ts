@@ -38,7 +38,8 @@ export const nodeStateHandlers = (node: Source) => ({
 
 function clusterHandlers(node: Source) {
   return {
-    localHealth(_request: object, { permissions }: Caller) {
+    async localHealth(_request: object, { permissions }: Caller) {
+      await node.health.refresh()
       const { nodeId, findings: all, counts } = node.health.report()
       const findings = visible<Finding & { offsets: string }>(all, permissions).map(
         ({ kind, resource, durationMs, offsets, evidence, action }) => {

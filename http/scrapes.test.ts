@@ -7,6 +7,7 @@ import { UNSCRAPED } from '../base/metrics.ts'
 import { realClock } from '../base/real/clock.ts'
 import { PrometheusMetrics } from '../base/real/exposition.ts'
 import { realWorld } from '../base/real/world.ts'
+import { finish } from '../base/slices.ts'
 import { parseExposition } from '../base/testing/exposition.ts'
 import { ALLOW_ALL } from '../kafka/client-permissions.ts'
 import { nodeSettings } from '../kafka/config/testing/node-settings.ts'
@@ -21,6 +22,7 @@ import { GroupMember } from '../libraries/client/group-member.ts'
 import { Producer } from '../libraries/client/producer.ts'
 import { Symptoms } from '../node/health/findings/finding.ts'
 import { GroupCensus } from '../node/health/samples/group-census.ts'
+import { countPartitions } from '../node/health/samples/metadata.ts'
 import { FAMILIES, registerFamilies } from '../node/metrics/all.ts'
 import { KAFKA_FAMILIES } from '../node/metrics/kafka.ts'
 import { type Family, Source } from '../node/metrics/source.ts'
@@ -82,7 +84,6 @@ function nodeWith(partitionCount: number, level = 'auto'): Node {
     partitions: {
       image: { ...EMPTY_IMAGE, topics, partitionCount, brokers },
       all: () => partitions,
-      doubts: () => [],
       find: (_topic: string, index: number) => partitions[index],
       reassignedLogCount: 0,
       moves: { remainingBytes: 2, results: { failed: 1 } },
@@ -121,7 +122,7 @@ function nodeWith(partitionCount: number, level = 'auto'): Node {
       usage: () => ({ bytesByKind: { groups: 1 }, limitBytes: 2 }),
     },
     tables: { probe: new TablesProbe() },
-    store: { probe: new LogProbe(), failedLogs: () => [] },
+    store: { probe: new LogProbe(), failedLogs: () => [], doubtsOf: () => [] },
     quorum: {
       leaderId: 1,
       role: 'leader',
@@ -196,6 +197,8 @@ const image = (index: number): PartitionImage => ({
 })
 
 function pageOf(node: Node, families: readonly Family[]): PrometheusMetrics {
+  const counts = finish(countPartitions(node.partitions.image, node.settings))
+  Object.assign(node.health, { counts })
   const metrics = new PrometheusMetrics(realClock, { hasProcess: false })
   registerFamilies(metrics, families, new Source(node, world))
   return metrics

@@ -171,7 +171,7 @@ export interface ClusterPort {
   /** Whether this node has given up its partitions on request. */
   readonly isDrained?: boolean
   features(): Features
-  health(): NodeHealth
+  health(): Promise<NodeHealth>
   /** Starts moving a replica to another of this node's log directories. Returns an error code. */
   moveReplica(topic: string, index: number, directory: string): number
   /** Describes this node's log directories. A null `topics` means all topics. */

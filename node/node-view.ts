@@ -17,6 +17,7 @@ import type { Guarded } from './health/findings/visibility.ts'
 import type { ClusterLags } from './health/samples/cluster-lags.ts'
 import type { ClusterThroughput } from './health/samples/cluster-throughput.ts'
 import type { GroupCensus } from './health/samples/group-census.ts'
+import type { PartitionCounts } from './health/samples/metadata.ts'
 import type { Relay } from './relay/relay.ts'
 import type { Partitions } from './replicas/partitions.ts'
 
@@ -45,6 +46,8 @@ export interface NodeView {
   readonly health: {
     readonly isOutdated: boolean
     readonly spaces: ReadonlyMap<string, DiskSpace>
+    readonly counts: PartitionCounts
+    refresh(): Promise<void>
     report(): HealthReport
     warnings(): Guarded<Finding>[]
     findings(): Guarded<Finding>[]
@@ -57,4 +60,9 @@ export interface NodeView {
   readonly throughput: Pick<ClusterThroughput, 'read'>
   readonly schemas: SchemaRegistry
   readonly relay: Pick<Relay, 'serve' | 'call'>
+}
+
+/** Whether the process of a node responds, which it also does while it is fenced. */
+export function isRunning({ settings, member }: NodeView, id: number): boolean {
+  return id === settings.nodeId || member.mesh.peers.isUp(id)
 }

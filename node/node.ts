@@ -6,6 +6,7 @@
 
 import type { Timer } from '../base/clock.ts'
 import { QuotaTable } from '../base/security/quotas.ts'
+import { inBackground, type Steps } from '../base/slices.ts'
 import type { World } from '../base/world.ts'
 import type { Settings } from '../kafka/config/settings.ts'
 import { type NodePhase, type NodeStatus, statusOf } from '../kafka/metadata/fitness/status.ts'
@@ -42,6 +43,7 @@ export class Node extends Components {
   #phase: NodePhase = 'starting'
   #limitsOf: Pick<MetadataImage, 'quotas' | 'configs'> | undefined
   #sampling: Timer | undefined
+  #sampleInProgress: Promise<void> | undefined
 
   private constructor(deps: Opened) {
     super(deps)
@@ -84,7 +86,7 @@ export class Node extends Components {
       node.#phase = 'running'
       return node
     } catch (error) {
-      if (node !== undefined) node.#beginStopping()
+      if (node !== undefined) await node.#beginStopping()
       await node?.closeComponents()
       // The replicas must still be compared with the others if the previous process crashed.
       // Mutation test: failed-start-forgets-crash
@@ -155,10 +157,10 @@ export class Node extends Components {
     if (isReported && registered !== undefined) await marks.settle(registered)
   }
 
-  #unfence(): Promise<void> {
-    this.#sample() // take the first sample before this node leads anything
+  async #unfence(): Promise<void> {
+    await this.#sample() // take the first sample before this node leads anything
     this.member.session.ready()
-    return this.member.session.whenUnfenced()
+    await this.member.session.whenUnfenced()
   }
 
   /** Starts the work that no client waits for, such as retention, compaction and uploads. */
@@ -226,7 +228,7 @@ export class Node extends Components {
   async stop(): Promise<void> {
     if (this.#phase === 'stopped' || this.#phase === 'draining') return
     this.#phase = 'draining'
-    this.#beginStopping()
+    await this.#beginStopping()
     const { clock } = this.#deps.world
     const startedMs = clock.monotonicMs()
     this.member.mesh.peers.isLeaving = true
@@ -245,19 +247,28 @@ export class Node extends Components {
     this.#deps.logger.info('Node stopped', { event: 'node.stopped', tookMs })
   }
 
-  #beginStopping(): void {
+  async #beginStopping(): Promise<void> {
     this.justStartedUntilMs = Number.NEGATIVE_INFINITY
     this.#sampling?.cancel()
+    await this.#sampleInProgress
   }
 
-  #sample(): void {
+  #sample(): Promise<void> {
     const { clock } = this.#deps.world
-    this.meter.sample(this.partitions.all(), clock.monotonicMs(), clock.nowMs(), (topic) =>
+    this.#sampling = clock.after(SAMPLE_MS, () => void this.#sample())
+    this.#sampleInProgress ??= inBackground(clock, this.#sampleSteps()).finally(() => {
+      this.#sampleInProgress = undefined
+    })
+    return this.#sampleInProgress
+  }
+
+  *#sampleSteps(): Steps<void> {
+    const { clock } = this.#deps.world
+    yield* this.meter.sample(this.partitions.all(), clock.monotonicMs(), clock.nowMs(), (topic) =>
       isBookkeepingTopic(this.partitions.image, topic),
     )
     this.throughput.onSample()
-    this.clientState.sample()
+    yield* this.clientState.sample()
     this.health.sample()
-    this.#sampling = clock.after(SAMPLE_MS, () => this.#sample())
   }
 }

@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict'
 import { closeSync, openSync } from 'node:fs'
 import { Histogram, SECONDS_BUCKETS } from '../metrics.ts'
-import { SimClock } from '../sim/clock.ts'
-import { Scheduler } from '../sim/scheduler.ts'
 import { parseExposition } from '../testing/exposition.ts'
 import { metricsSuite } from '../testing/metrics-suite.ts'
 import { skip } from '../testing/skip.ts'
@@ -67,36 +65,6 @@ describe('base/real/exposition', () => {
     assert.equal(pausesBefore, 1)
     metrics.close()
   })
-
-  for (const hasSeries of [true, false]) {
-    it(`lets a request take many turns after a slow family, series: ${hasSeries}`, async () => {
-      const scheduler = new Scheduler()
-      const clock = new SimClock(scheduler)
-      let spentMs = 0
-      clock.monotonicMs = () => spentMs
-      const metrics = new PrometheusMetrics(clock, { hasProcess: false })
-      const events: string[] = []
-      const request = (turns: number) => {
-        if (turns === 0) events.push('response')
-        else clock.soon(() => request(turns - 1))
-      }
-      for (const name of ['a', 'b']) {
-        metrics.register({
-          name,
-          type: 'gauge',
-          help: 'Scans every partition.',
-          collect(emit) {
-            spentMs += 30
-            events.push(name)
-            if (name === 'a') request(10)
-            if (hasSeries) emit({}, 1)
-          },
-        })
-      }
-      await scheduler.complete(metrics.render('prometheus'))
-      assert.deepEqual(events, ['a', 'response', 'b'])
-    })
-  }
 
   it('counts open files', async function () {
     if (process.platform !== 'linux') skip(this, 'the count is read from /proc')
@@ -179,7 +147,7 @@ describe('base/real/exposition', () => {
     const [one, other] = await Promise.all([scrape(), scrape()])
     assert.equal(one, other)
     assert.equal(collected, 1)
-    assert.equal(pauses, 31)
+    assert.ok(pauses >= 3000)
     const { samples } = parseExposition(one).get('long')!
     assert.deepEqual(
       samples.map(({ value }) => value),

@@ -3,7 +3,7 @@
  * the process metrics. Our own families are rendered directly, because 10,000 series would block
  * the event loop for 40 ms in the library.
  *
- * Rendering yields to the event loop every millisecond or two, however large the response is.
+ * Rendering yields to the event loop after each short slice, however large the response is.
  * Concurrent scrapes share one rendering.
  */
 
@@ -12,7 +12,7 @@ import type { Registry } from 'prom-client'
 import { assert } from '../assert.ts'
 import { type Clock, delay } from '../clock.ts'
 import { Histogram, type Labels, type MetricFamily, type Metrics } from '../metrics.ts'
-import { nextTurn, Slices } from '../slices.ts'
+import { BACKGROUND_SLICE_MS, nextTurn, Slices } from '../slices.ts'
 
 /** Gauges that are named like counters, which `promtool check metrics` rejects. */
 const MISNAMED = [
@@ -25,21 +25,11 @@ const MISNAMED = [
 const OPEN_FILES = 'process_open_fds'
 const OPEN_FILES_FOLDER = '/proc/self/fd'
 
-/** Rendering yields to the event loop after this long. */
-const SLICE_MS = 1
-/**
- * A family that scans thousands of partitions overruns its slice. A replicated write takes many
- * turns of the event loop, so rendering then pauses for this long, and not just for one turn.
- */
-const PAUSE_MS = 10
-const SLOW_FAMILY_MS = 5
 /** The first scrape waits for this many intervals, so that some event loop delays get sampled. */
 const FIRST_DELAYS = 5
 const FIRST_DELAY_MS = 10
 /** The values that Node and the library report if no delay was sampled since the last scrape. */
 const NO_DELAYS = / (?:Nan|9223372036\.85477\d*)$/gm
-/** The number of series rendered between checks of the clock. */
-const SERIES_AT_ONCE = 100
 
 export type Exposition = 'prometheus' | 'openmetrics'
 
@@ -104,17 +94,13 @@ export class PrometheusMetrics implements Metrics {
       await nextTurn(this.#clock)
     }
     let text = ''
-    const slices = new Slices(this.#clock, SLICE_MS)
+    const slices = new Slices(this.#clock, BACKGROUND_SLICE_MS)
     for (const family of [...this.#families.values()]) {
-      const startMs = this.#clock.monotonicMs()
-      let steps = 0
       for (const lines of renderFamily(family, exposition)) {
         text += lines
-        if (steps++ % SERIES_AT_ONCE !== 0 || !slices.isOver()) continue
+        if (!slices.isOver()) continue
         if (text !== '') pieces.push(Buffer.from(text))
         text = ''
-        const isSlow = steps === 1 && this.#clock.monotonicMs() - startMs > SLOW_FAMILY_MS
-        if (isSlow) await delay(this.#clock, PAUSE_MS)
         await slices.rest()
       }
     }

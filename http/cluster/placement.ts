@@ -12,7 +12,7 @@ import {
   RESOURCE,
 } from '../../kafka/metadata/image/image.ts'
 import { requiredIsr } from '../../kafka/metadata/partitions/partition-change.ts'
-import { isRunning } from '../../node/health/samples/metadata.ts'
+import { isRunning } from '../../node/node-view.ts'
 import type { NodeSummary, PartitionHealth } from '../api/cluster.ts'
 import type { Rates } from './rates.ts'
 import type { UserCluster } from './user-cluster.ts'

@@ -7,12 +7,12 @@ import { detailsOf, visible } from '../../node/health/findings/visibility.ts'
 import { availabilityFindings } from '../../node/health/rules/availability.ts'
 import { groupedByCause } from '../../node/health/rules/causes.ts'
 import { DISK_HISTORY_MIN_MS } from '../../node/health/rules/disk-filling.ts'
-import { isRunning } from '../../node/health/samples/metadata.ts'
 import { MINUTE_MS } from '../../node/health/samples/series.ts'
 import { HOT_MINUTES } from '../../node/health/samples/traffic.ts'
 import type { TrendMonitor } from '../../node/health/trend-monitor.ts'
 import type { Judged } from '../../node/health/verdict.ts'
 import { NO_CONTROLLER, verdictOf } from '../../node/health/verdict.ts'
+import { isRunning } from '../../node/node-view.ts'
 import type { Finding, Findings } from '../api/diagnosis.ts'
 import type { RequestOf } from '../api/routes.ts'
 import { compare } from '../cluster/lists.ts'
@@ -58,7 +58,8 @@ export class ClusterFindings {
     this.#keys = keys
     this.reportQuery = {
       name: 'diagnosis-report',
-      answer(filter, node, permissions) {
+      async answer(filter, node, permissions) {
+        await node.health.refresh()
         const all = [...node.health.findings(), ...trends.findings()]
         const others = all.filter(({ kind }) => kind !== STALL_KIND)
         return {

@@ -16,7 +16,7 @@ const CONTROLLERS = 2
 
 export const describeCluster = defineApi(schema, {
   requiredAcls: { within: [{ to: 'describe', on: 'cluster' }] },
-  handle(context, request) {
+  async handle(context, request) {
     const { cluster } = context.broker
     const { endpointType } = request
     if (endpointType !== BROKERS) {
@@ -55,17 +55,17 @@ export const describeCluster = defineApi(schema, {
         history: cluster.history ?? '',
         drainedNodeId: cluster.isDrained ? cluster.nodeId : -1,
       }),
-      ...(request.includeHealth && healthOf(context)),
+      ...(request.includeHealth && (await healthOf(context))),
     }
   },
 })
 
 /** Findings name topics and directories, so they need the same ACL as DescribeLogDirs. */
-function healthOf({ broker: { cluster }, permissions }: HandlerContext) {
+async function healthOf({ broker: { cluster }, permissions }: HandlerContext) {
   const { nodeId } = cluster
   if (!permissions.check('describe', 'cluster')) {
     return { health: { nodeId, errorCode: CLUSTER_AUTHORIZATION_FAILED, findings: [] } }
   }
-  const { warnings = [], ...found } = cluster.health()
+  const { warnings = [], ...found } = await cluster.health()
   return { health: { nodeId, ...found }, warnings }
 }

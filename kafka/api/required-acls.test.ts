@@ -534,7 +534,7 @@ describe('authorized operations', () => {
   })
 
   it('health findings need Describe on the cluster, and are sent only on request', async () => {
-    const health = () => ({ findingCount: 1, findings: [] })
+    const health = async () => ({ findingCount: 1, findings: [] })
     const port = fakeBroker({ cluster: { ...CLUSTER, nodeId: 1, health } })
     const healthOf = async (permissions: ClientPermissions, includeHealth: boolean) => {
       const request = { includeClusterAuthorizedOperations: false, includeHealth }

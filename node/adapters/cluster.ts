@@ -127,7 +127,8 @@ export class NodeCluster implements ClusterPort {
     }
   }
 
-  health(): NodeHealth {
+  async health(): Promise<NodeHealth> {
+    await this.#health.refresh()
     const { findings, counts } = this.#health.report()
     const findingCount = Object.values(counts).reduce((sum, count) => sum + count)
     return { findings, findingCount, warnings: this.#health.warnings() }

@@ -3,7 +3,9 @@
  * `StateBudget` of every node (decision 47). The sizes are estimates, so that they are the same in
  * the simulation. The measured heap is only a backstop.
  */
+
 import { UserError } from '../../base/errors.ts'
+import { type Steps, walk } from '../../base/slices.ts'
 import type { World } from '../../base/world.ts'
 import { ANONYMOUS } from '../../kafka/client-permissions.ts'
 import type { ShardSize } from '../../kafka/coordinator/shard.ts'
@@ -120,7 +122,7 @@ export class ClientState {
 
   constructor(deps: ClientStateDeps) {
     this.#deps = deps
-    this.idleProducers = new IdleProducers(deps.world)
+    this.idleProducers = new IdleProducers(deps.world, deps.partitions)
     const { budget } = deps.member
     deps.relay.serve(USAGE_SERVICE, async (_user, body) => {
       const report = JSON.parse(body.toString()) as StateUsage & { nodeId: number }
@@ -130,15 +132,16 @@ export class ClientState {
   }
 
   /** Called once per second. */
-  sample(): void {
+  *sample(): Steps<void> {
     const { member, store } = this.#deps
-    const { logCount, withProducers } = this.#measureLogs()
+    const { logCount, crowded } = yield* this.#measureLogs()
     const measured = this.usage()
     const usage = chargedPart(measured)
     const { usedBytes, limitBytes } = usage
     const idleMs = member.settings().number('producer.id.expiration.min.ms')
     const isOff = idleMs >= member.settings().number('producer.id.expiration.ms')
-    void this.idleProducers.sample(isOff ? [] : withProducers, producersMax(limitBytes), idleMs)
+    const maxBytes = isOff ? Number.POSITIVE_INFINITY : producersMax(limitBytes)
+    void this.idleProducers.sample(isOff ? [] : crowded, this.#producerBytes, maxBytes, idleMs)
     const assuredBytes = (ASSURED_SHARE * limitBytes) / Math.max(1, logCount)
     store.limitSegments(1 + Math.max(segmentRoom(measured), assuredBytes) / SEGMENT_BYTES)
     member.budget.report(member.self.nodeId, usage)
@@ -150,21 +153,21 @@ export class ClientState {
   }
 
   /** Visits each log once, because a node can have tens of thousands. */
-  #measureLogs(): { logCount: number; withProducers: Partition[] } {
-    const withProducers: Partition[] = []
+  *#measureLogs(): Steps<{ logCount: number; crowded: Partition[] }> {
+    const crowded: Partition[] = []
     let [logCount, segmentCount, producerBytes] = [0, 0, 0]
-    for (const partition of this.#deps.partitions.all()) {
+    yield* walk(this.#deps.partitions.all(), (partition) => {
       const { log } = partition
-      const { sizeBytes } = log.producers
-      if (sizeBytes > 0) withProducers.push(partition)
+      const { size, sizeBytes } = log.producers
+      if (size > this.idleProducers.fewCount) crowded.push(partition)
       producerBytes += sizeBytes
       segmentCount += log.segmentCount()
       logCount++
-    }
+    })
     this.#producerBytes = producerBytes
     // The first segment of each log is included in the size of its partition.
     this.#segmentBytes = (segmentCount - logCount) * SEGMENT_BYTES
-    return { logCount, withProducers }
+    return { logCount, crowded }
   }
 
   async #report(nodeId: number, body: Buffer): Promise<void> {

@@ -33,16 +33,22 @@ function setUp(...counts: number[]) {
       lease,
     }
   })
-  const idle = new IdleProducers({ clock })
+  const all = partitions as unknown as Partition[]
+  const sizeBytes = () => partitions.reduce((sum, { log }) => sum + log.producers.sizeBytes, 0)
+  const idle = new IdleProducers(
+    { clock },
+    { all: () => all[Symbol.iterator]() as Generator<Partition> },
+  )
   return {
     idle,
     partitions,
     sizes: () => partitions.map(({ log }) => log.producers.size),
-    sizeBytes: () => partitions.reduce((sum, { log }) => sum + log.producers.sizeBytes, 0),
+    sizeBytes,
     async runFor(durationMs: number, maxBytes: number) {
       for (let ms = 0; ms < durationMs; ms += 1000) {
         await scheduler.runFor(1000)
-        await idle.sample(partitions as unknown as Partition[], maxBytes, IDLE_MS)
+        const crowded = all.filter(({ log }) => log.producers.size > idle.fewCount)
+        await idle.sample(crowded, sizeBytes(), maxBytes, IDLE_MS)
       }
     },
   }

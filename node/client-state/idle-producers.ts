@@ -3,6 +3,7 @@ import { groupBy } from '../../base/group-by.ts'
 import { Slices } from '../../base/slices.ts'
 import type { World } from '../../base/world.ts'
 import type { Partition } from '../../replication/partition.ts'
+import type { Partitions } from '../replicas/partitions.ts'
 
 /** A partition with fewer producers keeps them all, so that only topics with churn are affected. */
 const FEW_PRODUCERS = 100
@@ -61,35 +62,42 @@ export class IdleProducers {
   forgottenCount = 0
   /** True until `idleMs` after a producer was last forgotten. */
   isForgetting = false
+  readonly fewCount: number
   readonly #world: Pick<World, 'clock' | 'sizeDivisor'>
+  readonly #partitions: Pick<Partitions, 'all'>
   #times = new Map<Partition, IdleTime>()
   #reportUntilMs = Number.NEGATIVE_INFINITY
   #isRunning = false
 
-  constructor(world: Pick<World, 'clock' | 'sizeDivisor'>) {
+  constructor(world: Pick<World, 'clock' | 'sizeDivisor'>, partitions: Pick<Partitions, 'all'>) {
+    this.fewCount = FEW_PRODUCERS / (world.sizeDivisor ?? 1)
     this.#world = world
+    this.#partitions = partitions
   }
 
-  /** Called once per second, with the partitions that have producers. */
-  async sample(partitions: readonly Partition[], maxBytes: number, idleMs: number): Promise<void> {
+  /** Called once per second, with the partitions that have more than `fewCount` producers. */
+  async sample(
+    crowded: Partition[],
+    usedBytes: number,
+    maxBytes: number,
+    idleMs: number,
+  ): Promise<void> {
     const { clock, sizeDivisor = 1 } = this.#world
-    const few = FEW_PRODUCERS / sizeDivisor
-    const crowded = partitions.filter(({ log }) => log.producers.size > few)
     this.#times = new Map(crowded.map((one) => [one, this.#times.get(one) ?? new IdleTime()]))
     for (const [partition, time] of this.#times) time.addSecond(partition, clock.nowMs(), idleMs)
     this.isForgetting = clock.monotonicMs() <= this.#reportUntilMs
-    const all = partitions.map(({ log }) => log.producers)
-    const excessShare = () => 1 - maxBytes / sizeDivisor / sum(all.map((one) => one.sizeBytes))
-    if (this.#isRunning || excessShare() <= 0) return
+    if (this.#isRunning || usedBytes <= maxBytes / sizeDivisor) return
     this.#isRunning = true
-    await new Slices(clock).each(all, (producers) => producers.pack())
-    const kept = keptByTopic(partitions, excessShare())
+    const partitions = [...this.#partitions.all()].filter(({ log }) => log.producers.size > 0)
+    await new Slices(clock).each(partitions, ({ log }) => log.producers.pack())
+    const packedBytes = sum(partitions.map(({ log }) => log.producers.sizeBytes))
+    const kept = keptByTopic(partitions, 1 - maxBytes / sizeDivisor / packedBytes)
     for (const [{ topic, log }, { idleToMs }] of this.#times) {
       // The clock may have been set back since the step ended.
       const lastMs = Math.min(idleToMs, clock.nowMs() - idleMs)
       for (
         let step = STEPS;
-        step > 0 && log.producers.size > Math.max(few, kept.get(topic)!);
+        step > 0 && log.producers.size > Math.max(this.fewCount, kept.get(topic)!);
         step--
       ) {
         const { idleSinceMs } = log.producers

@@ -1,13 +1,15 @@
 /**
- * The health of this node. Once per second and for each report, the monitor takes the samples of
+ * The health of this node. Once per second and before each report, the monitor takes the samples of
  * the present state and applies their rules. It only reads state, so it adds nothing to the path of
  * a record. The trend monitor adds the findings that need a history.
  */
 
-import type { Clock } from '../../base/clock.ts'
+import { type Clock, unlessLate } from '../../base/clock.ts'
 import type { Disk, DiskSpace } from '../../base/disk.ts'
+import { finish, inBackground, type Steps } from '../../base/slices.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
 import type { Demotions } from '../../kafka/metadata/image/demoted-nodes.ts'
+import { EMPTY_IMAGE } from '../../kafka/metadata/image/image.ts'
 import type { ConnectionCounts } from '../../kafka/server/connection-limits.ts'
 import type { LogStore } from '../../storage/log/store/store.ts'
 import type { ClusterMember } from '../cluster-member.ts'
@@ -16,13 +18,7 @@ import { internalReplicasOf } from '../coordination/internal-replicas.ts'
 import type { NodeMirror } from '../mirror/node-mirror.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 import type { NodeTier } from '../tier/node-tier.ts'
-import {
-  type Finding,
-  findingOfWarning,
-  type HealthReport,
-  type Symptom,
-  Symptoms,
-} from './findings/finding.ts'
+import { type Finding, findingOfWarning, type HealthReport, Symptoms } from './findings/finding.ts'
 import type { Guarded } from './findings/visibility.ts'
 import { linkSymptoms, type ReportedLink, reportedLinks } from './rules/links.ts'
 import { lostRecordWarnings } from './rules/lost-records.ts'
@@ -35,17 +31,19 @@ import { missingCoordinators, replicaSymptoms, stuckOffsetSymptom } from './rule
 import { reportedDemotions, slowNodeSymptoms } from './rules/slow-nodes.ts'
 import { TierHealth } from './rules/tier.ts'
 import { LostRecords } from './samples/lost-records.ts'
-import { partitionCountsOf } from './samples/metadata.ts'
+import { countPartitions, type PartitionCounts } from './samples/metadata.ts'
 import { OpenTransactions } from './samples/open-transactions.ts'
 import { PlacementReview, reviewerOf } from './samples/placement.ts'
 import { Shortages } from './samples/shortages.ts'
 import type { TrendMonitor } from './trend-monitor.ts'
 import { isClusterWarning } from './verdict.ts'
 
-/** A larger cluster is scanned less often than once per second. A report always scans. */
+/** A larger cluster is scanned less often than once per second. `refresh` always scans. */
 const PARTITIONS_PER_SECOND = 1000
 /** Less than `STALL_MS`, so that a stall must be seen three times. */
 const SCAN_SECONDS_MAX = 4
+/** A report does not wait longer for the listing of a slow disk. */
+const LISTING_MS = 250
 
 export interface HealthMonitorDeps {
   readonly clock: Clock
@@ -67,6 +65,8 @@ export class HealthMonitor {
   readonly spaces: ReadonlyMap<string, DiskSpace>
   /** Set while the node serves the HTTP API's queries. */
   trends: TrendMonitor | undefined
+  /** The states of the partitions at the last `refresh`. */
+  counts: PartitionCounts
   readonly #deps: HealthMonitorDeps
   readonly #directories: readonly string[]
   readonly #symptoms = new Symptoms()
@@ -78,6 +78,7 @@ export class HealthMonitor {
   constructor(deps: HealthMonitorDeps) {
     const { clock, disk, settings, store, partitions, coordinators, member } = deps
     this.#deps = deps
+    this.counts = finish(countPartitions(EMPTY_IMAGE, settings))
     this.#directories = [...new Set([...settings.logDirectories, settings.metadataDirectory])]
     this.#shortages = new Shortages({
       clock,
@@ -121,10 +122,20 @@ export class HealthMonitor {
     )
     if (++this.#secondsSinceScan >= seconds) {
       this.#secondsSinceScan = 0
-      this.#symptoms.update(this.#observe(), clock.monotonicMs())
+      void inBackground(clock, this.scan())
     }
     this.openTransactions.investigate()
     this.#review()
+  }
+
+  /** Takes the samples that `report`, `findings` and `warnings` present. */
+  async refresh(): Promise<void> {
+    const { clock, settings, partitions } = this.#deps
+    this.#shortages.checkDescriptors()
+    await unlessLate(clock, LISTING_MS, this.#lost.listFolders())
+    this.#review()
+    this.counts = await inBackground(clock, countPartitions(partitions.image, settings))
+    await inBackground(clock, this.scan())
   }
 
   /** The findings of the present state: those of `report`, followed by the warnings. */
@@ -157,12 +168,11 @@ export class HealthMonitor {
     const internalReplicas = (topic: string) => internalReplicasOf(settings, topic)
     const context = { image, settings: member.settings(), internalReplicas }
     const isReviewer = reviewerOf(context, leaderId) === settings.nodeId
-    this.#placement.sample(context, isReviewer)
+    void this.#placement.sample(context, isReviewer)
     if (!isReviewer) return undefined
-    const { fragile } = partitionCountsOf(image, settings)
     return {
       context,
-      fragile,
+      fragile: this.counts.fragile,
       plan: this.#placement.plan,
       voterIds: voters.map((one) => one.nodeId),
     }
@@ -190,33 +200,32 @@ export class HealthMonitor {
 
   report(): HealthReport {
     const { clock, settings } = this.#deps
-    const nowMs = clock.monotonicMs()
-    this.#shortages.checkDescriptors()
-    this.#symptoms.update(this.#observe(), nowMs)
-    return this.#symptoms.report(settings.nodeId, nowMs)
+    return this.#symptoms.report(settings.nodeId, clock.monotonicMs())
   }
 
-  *#observe(): Generator<Symptom> {
-    const { settings, store, partitions, coordinators, member } = this.#deps
+  /** Updates the symptoms that `report` presents. */
+  *scan(): Steps<void> {
+    const { clock, settings, store, partitions, coordinators, member, mirror } = this.#deps
     const { nodeId } = settings
-    yield* descriptorSymptoms(
-      nodeId,
-      this.#shortages,
-      () => this.#deps.connections().usage().top.address,
-    )
-    yield* diskSymptoms(this.#shortages, this.#directories)
-    yield* metadataSymptoms(nodeId, member)
-    yield* linkSymptoms(this.failedLinks(), member.quorum.image)
-    yield* slowNodeSymptoms(this.demotions())
     const { isOutdated } = this
-    yield* replicaSymptoms({ nodeId, store, partitions, coordinators, isOutdated })
-    yield* missingCoordinators(coordinators.topics)
-    const all = [...partitions.all()]
-    const open = all.filter((one) => one.isLeader && !isOutdated && !one.tier.rejectsClients)
-    for (const blocked of this.openTransactions.sample(open)) {
-      yield stuckOffsetSymptom(blocked, settings.number('transaction.max.timeout.ms'))
-    }
-    yield* this.tier.symptoms(all)
-    yield* mirrorSymptoms(this.#deps.mirror.copies)
+    const sources = { nodeId, store, partitions, coordinators, isOutdated }
+    const ofReplicas = yield* replicaSymptoms(sources)
+    const blocked = yield* this.openTransactions.sample(isOutdated ? [] : partitions.all())
+    const ofTier = yield* this.tier.symptoms(partitions.all())
+    const topAddress = () => this.#deps.connections().usage().top.address
+    const timeoutMs = settings.number('transaction.max.timeout.ms')
+    const symptoms = [
+      ...descriptorSymptoms(nodeId, this.#shortages, topAddress),
+      ...diskSymptoms(this.#shortages, this.#directories),
+      ...metadataSymptoms(nodeId, member),
+      ...linkSymptoms(this.failedLinks(), member.quorum.image),
+      ...slowNodeSymptoms(this.demotions()),
+      ...ofReplicas,
+      ...missingCoordinators(coordinators.topics),
+      ...Array.from(blocked, (one) => stuckOffsetSymptom(one, timeoutMs)),
+      ...ofTier,
+      ...mirrorSymptoms(mirror.copies),
+    ]
+    this.#symptoms.update(symptoms, clock.monotonicMs())
   }
 }

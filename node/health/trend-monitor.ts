@@ -6,8 +6,9 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import { stackOf } from '../../base/errors.ts'
 import { groupBy } from '../../base/group-by.ts'
+import { inBackground } from '../../base/slices.ts'
 import type { World } from '../../base/world.ts'
-import type { NodeView } from '../node-view.ts'
+import { isRunning, type NodeView } from '../node-view.ts'
 import { EventLog } from '../timeline/event-log.ts'
 import type { Finding } from './findings/finding.ts'
 import { FINDING_KINDS, WARNING_KINDS } from './findings/finding.ts'
@@ -36,7 +37,7 @@ import { rejectedRequests, unmatchableRejections } from './rules/rejected-reques
 import { loadCrashes } from './samples/crashes.ts'
 import { DiskSamples } from './samples/disks.ts'
 import { GroupSamples } from './samples/groups.ts'
-import { IsrDepartures, isRunning, partitionCountsOf } from './samples/metadata.ts'
+import { IsrDepartures } from './samples/metadata.ts'
 import { QueueSamples } from './samples/queues.ts'
 import { MINUTE_MS, SAMPLE_MS, Series } from './samples/series.ts'
 import { TrafficComparison } from './samples/traffic.ts'
@@ -77,7 +78,7 @@ export class TrendMonitor {
     this.#startedMs = clock.monotonicMs()
     this.events = new EventLog(node, clock)
     this.groups = new GroupSamples(node, clock, this.events, groupFindings)
-    this.#traffic = new TrafficComparison(node, () => this.groups.consumedTopics())
+    this.#traffic = new TrafficComparison(node, clock, () => this.groups.consumedTopics())
     this.queues = new QueueSamples(node)
     this.#departures = new IsrDepartures(node.quorum.image)
     this.#unsubscribe = node.quorum.onApplied((image, delta) =>
@@ -107,10 +108,8 @@ export class TrendMonitor {
   }
 
   availability(unreachableNodes: readonly number[]): AvailabilityFacts {
-    const { quorum, settings } = this.#node
     return {
-      image: quorum.image,
-      counts: partitionCountsOf(quorum.image, settings),
+      counts: this.#node.health.counts,
       unreachableNodes,
       isRunning: (id) => isRunning(this.#node, id),
       fencedForMs: (id) => this.events.fencedForMs(id),
@@ -154,7 +153,14 @@ export class TrendMonitor {
   async #sample(atMs: number): Promise<void> {
     const { settings, health, quorum } = this.#node
     const { nodeId } = settings
-    const local = [...this.#localFindings(atMs)]
+    const queues = await inBackground(this.#clock, this.queues.sample(atMs))
+    const disks = await inBackground(this.#clock, this.#disks.sample(atMs))
+    await health.refresh()
+    const local = [
+      ...health.findings(),
+      ...queueFindings(nodeId, queues),
+      ...this.#localFindings(atMs),
+    ]
     const [traffic] = await Promise.all([this.#traffic.sample(atMs), this.groups.sample(atMs)])
     const inflows = traffic.nodes.flatMap((one) => one.inflows)
     const hot = [...groupBy(inflows, ({ topic }) => topic)].flatMap(([topic, some]) =>
@@ -165,7 +171,7 @@ export class TrendMonitor {
       ...nodeCrashing(nodeId, await this.#crashesMs, this.#clock.nowMs()),
       ...(health.isOutdated ? [] : leaderWithoutClients(nodeId, traffic)),
       ...hot.filter(({ subject }) => subject.node === nodeId),
-      ...this.#disks.sample(atMs).flatMap(diskFilling),
+      ...disks.flatMap(diskFilling),
       ...this.groups.findings(),
     ]
     this.events.addFindings(this.#findings.update(all, atMs))
@@ -184,11 +190,9 @@ export class TrendMonitor {
   }
 
   *#localFindings(atMs: number): Generator<Guarded<Finding>> {
-    const { settings, health, server, member } = this.#node
+    const { settings, server, member } = this.#node
     const { nodeId } = settings
     const nowMs = this.#clock.nowMs()
-    yield* health.findings()
-    yield* queueFindings(nodeId, this.queues.sample(atMs))
     this.#expectRejections(member.settings().text('expected.rejections'))
     yield* rejectedRequests(nodeId, server.probe.rejections, this.#clock.monotonicMs())
     yield* connectionsNearLimit(nodeId, server.counts.usage())

@@ -53,9 +53,8 @@ export const HEALTH_FAMILIES: readonly Family[] = [
     name: 'odradek_health_findings',
     type: 'gauge',
     help: 'Number of health findings on this node, by kind.',
-    collect(source, emit) {
-      source.health = source.node.health.report()
-      for (const [kind, count] of Object.entries(source.health.counts)) emit({ kind }, count)
+    collect({ node }, emit) {
+      for (const [kind, count] of Object.entries(node.health.report().counts)) emit({ kind }, count)
     },
   },
   {
@@ -64,8 +63,9 @@ export const HEALTH_FAMILIES: readonly Family[] = [
     help:
       `Duration of each health finding, by kind, resource and topic, for up to ` +
       `${LISTED_PER_KIND_MAX} findings of a kind. The label offsets lists corrupt ranges.`,
-    collect({ node, health = node.health.report() }, emit) {
-      for (const { kind, resource, subject, offsets, durationMs } of health.findings) {
+    collect({ node }, emit) {
+      for (const { kind, resource, subject, offsets, durationMs } of node.health.report()
+        .findings) {
         // The label topic is what hides a partition from those who may not describe it.
         const { topic } = subject
         emit(

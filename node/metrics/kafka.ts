@@ -7,19 +7,13 @@
  */
 
 import type { MetricType } from '../../base/metrics.ts'
+import { walk } from '../../base/slices.ts'
 import { isUnderReplicated } from '../../base/wire/replication-factor.ts'
 import type { BrokerImage, PartitionImage } from '../../kafka/metadata/image/image.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { NodeCounts } from '../health/samples/metadata.ts'
 import { ownCount } from './partitions.ts'
-import {
-  type Family,
-  ofController,
-  perPartition,
-  type Source,
-  single,
-  sumsByTopic,
-} from './source.ts'
+import { type Family, ofController, perPartition, type Source, single, walked } from './source.ts'
 
 const EXPORTER_CLUSTER: readonly Family[] = [
   ofController(
@@ -45,9 +39,8 @@ const EXPORTER_CLUSTER: readonly Family[] = [
     help: 'Number of partitions in the topic.',
     collect(source, emit) {
       if (!source.isController) return
-      for (const { name: topic, partitions } of source.node.partitions.image.topics.values()) {
-        emit({ topic }, partitions.length)
-      }
+      const topics = source.node.partitions.image.topics.values()
+      return walk(topics, ({ name: topic, partitions }) => emit({ topic }, partitions.length))
     },
   },
 ]
@@ -137,10 +130,11 @@ const REPLICA_MANAGER: readonly Family[] = [
     'atMinIsr',
     'Number of partitions led by this broker whose ISR is at min.insync.replicas.',
   ),
-  gauge(
+  walked(
     'kafka_server_replicamanager_offlinereplicacount',
+    'gauge',
     'Number of offline replicas on this broker.',
-    (source) => source.failedLogs().length,
+    (source) => source.countFailedLogs(),
   ),
 ]
 
@@ -230,8 +224,7 @@ const STORAGE: readonly Family[] = [
     help: 'Size of the log of the replica in bytes.',
     collect(source, emit) {
       if (source.level !== 'partition') return
-      for (const one of source.node.partitions.all())
-        emit(source.labelsOf(one), one.log.sizeBytes())
+      return source.eachReplica((one) => emit(source.labelsOf(one), one.log.sizeBytes()))
     },
   },
   perPartition(
@@ -314,14 +307,13 @@ function flow(name: string, help: string, read: (partition: Partition) => number
     name: `kafka_server_brokertopicmetrics_${name}_total`,
     type: 'counter',
     help,
-    collect(source, emit) {
-      const sums = sumsByTopic(source.led(), read)
-      emit(
-        {},
-        [...sums.values()].reduce((total, sum) => total + sum, 0),
-      )
+    *collect(source, emit) {
+      const sums = yield* source.sumsByTopic('eachLed', read)
+      let total = 0
+      yield* walk(sums.values(), (sum) => (total += sum))
+      emit({}, total)
       if (source.level === 'none') return
-      for (const [topic, sum] of sums) emit({ topic }, sum)
+      yield* walk(sums, ([topic, sum]) => emit({ topic }, sum))
     },
   }
 }

@@ -2,7 +2,7 @@
 
 import type { Histogram } from '../../base/metrics.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { type Family, labelled, type Source, single, sumsByTopic } from './source.ts'
+import { type Family, labelled, perTopic, type Source, single, walked } from './source.ts'
 
 const SIZES: readonly Family[] = [
   byTopic(
@@ -13,13 +13,13 @@ const SIZES: readonly Family[] = [
   byTopic('odradek_log_segments', 'Number of log segments on this node, by topic.', ({ log }) =>
     log.segmentCount(),
   ),
-  single(
+  walked(
     'odradek_producer_states',
     'gauge',
     'Number of idempotent producer states, summed over the logs on this node.',
-    ({ node }) => {
+    function* (source) {
       let count = 0
-      for (const { log } of node.partitions.all()) count += log.producers.size
+      yield* source.eachReplica(({ log }) => (count += log.producers.size))
       return count
     },
   ),
@@ -128,11 +128,11 @@ const FAILURES: readonly Family[] = [
     'Bytes read and validated by log recovery at the last startup.',
     ({ node }) => node.store.probe.recoveredBytes,
   ),
-  single(
+  walked(
     'odradek_log_failed',
     'gauge',
     'Number of logs that are offline because an open, write or fsync failed.',
-    (source) => source.failedLogs().length,
+    (source) => source.countFailedLogs(),
   ),
   single(
     'odradek_log_full_disk_refusals_total',
@@ -189,8 +189,8 @@ const COMPACTION: readonly Family[] = [
 export const LOG_FAMILIES: readonly Family[] = [...SIZES, ...WORK, ...COMPACTION, ...FAILURES]
 
 function byTopic(name: string, help: string, read: (replica: Partition) => number): Family {
-  return labelled(name, 'gauge', help, 'topic', ({ level, node }) =>
-    level === 'none' ? [] : sumsByTopic(node.partitions.all(), read),
+  return perTopic(name, 'gauge', help, (source) =>
+    source.level === 'none' ? undefined : source.sumsByTopic('eachReplica', read),
   )
 }
 

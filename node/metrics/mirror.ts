@@ -2,7 +2,7 @@
 
 import { lagOf, type PartitionStatus } from '../../base/wire/messages/mirror.ts'
 import type { Family } from './source.ts'
-import { labelled, sumsByTopic } from './source.ts'
+import { labelled } from './source.ts'
 
 /** A topic has no series while `read` returns undefined for one of its partitions. */
 function byTopic(
@@ -11,8 +11,10 @@ function byTopic(
   read: (status: PartitionStatus) => number | undefined,
 ): Family {
   return labelled(name, 'gauge', help, 'topic', ({ node }) => {
-    const copies = node.mirror.copies.map(({ term, status }) => ({ topic: term.topic, status }))
-    const sums = sumsByTopic(copies, ({ status }) => read(status) ?? Number.NaN)
+    const sums = new Map<string, number>()
+    for (const { term, status } of node.mirror.copies) {
+      sums.set(term.topic, (sums.get(term.topic) ?? 0) + (read(status) ?? Number.NaN))
+    }
     return [...sums].filter(([, sum]) => !Number.isNaN(sum))
   })
 }

@@ -4,6 +4,7 @@
  */
 
 import type { MetricType } from '../../base/metrics.ts'
+import { walk } from '../../base/slices.ts'
 import {
   CORRUPT_MESSAGE,
   DUPLICATE_SEQUENCE_NUMBER,
@@ -16,7 +17,7 @@ import {
 } from '../../base/wire/errors.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { NodeCounts } from '../health/samples/metadata.ts'
-import { type Family, labelled, perPartition, single, sumsByTopic } from './source.ts'
+import { type Family, perPartition, perTopic, single } from './source.ts'
 
 type Reading = readonly [
   name: string,
@@ -72,19 +73,20 @@ const REASONS: ReadonlyMap<number, string> = new Map([
 
 const PER_TOPIC: readonly Family[] = [
   ...FLOWS.map(([name, type, help, read]) =>
-    labelled(`odradek_topic_${name}`, type, help, 'topic', (source) =>
-      source.level === 'none' ? [] : sumsByTopic(source.led(), read),
+    perTopic(`odradek_topic_${name}`, type, help, (source) =>
+      source.level === 'none' ? undefined : source.sumsByTopic('eachLed', read),
     ),
   ),
   {
     name: 'odradek_topic_batches_in_total',
     type: 'counter',
     help: 'Batches appended by the leader, by compression codec.',
-    collect(source, emit) {
+    *collect(source, emit) {
       if (source.level === 'none') return
       for (const [at, codec] of CODECS.entries()) {
-        const sums = sumsByTopic(source.led(), ({ traffic }) => traffic.batchesIn[at] || undefined)
-        for (const [topic, sum] of sums) emit({ topic, codec }, sum)
+        const read = ({ traffic }: Partition) => traffic.batchesIn[at] || undefined
+        const sums = yield* source.sumsByTopic('eachLed', read)
+        yield* walk(sums, ([topic, sum]) => emit({ topic, codec }, sum))
       }
     },
   },
@@ -92,19 +94,19 @@ const PER_TOPIC: readonly Family[] = [
     name: 'odradek_topic_rejected_records_total',
     type: 'counter',
     help: 'Records rejected by the leader, by reason.',
-    collect(source, emit) {
+    *collect(source, emit) {
       if (source.level === 'none') return
       const sums = new Map<string, Map<string, number>>()
-      for (const { topic, traffic } of source.led()) {
+      yield* source.eachLed(({ topic, traffic }) => {
         const { rejections } = traffic
-        if (rejections === undefined) continue
+        if (rejections === undefined) return
         const sum = sums.get(topic) ?? new Map<string, number>()
         for (const [code, count] of rejections) {
           const reason = REASONS.get(code) ?? 'other'
           sum.set(reason, (sum.get(reason) ?? 0) + count)
         }
         sums.set(topic, sum)
-      }
+      })
       for (const [topic, sum] of sums) {
         for (const [reason, count] of sum) emit({ topic, reason }, count)
       }

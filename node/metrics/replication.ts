@@ -1,17 +1,8 @@
 /** Metrics for partition replication and for the metadata quorum. */
 
-import type { Partition } from '../../replication/partition.ts'
+import { type Steps, walk } from '../../base/slices.ts'
 import { RULES } from '../../storage/log/integrity/doubts.ts'
-import { type Family, labelled, type Source, single } from './source.ts'
-
-interface Follower {
-  readonly partition: Partition
-  readonly nodeId: number
-  /** Lag in records; undefined until the follower has reported its position. */
-  readonly lag: number | undefined
-  readonly isCaughtUp: boolean
-  readonly caughtUpMs: number
-}
+import { type Family, type Source, single, walked } from './source.ts'
 
 const REPLICAS: readonly Family[] = [
   {
@@ -20,11 +11,14 @@ const REPLICAS: readonly Family[] = [
     help: 'Number of records by which the follower lags behind the leader.',
     collect(source, emit) {
       if (source.level !== 'partition') return
-      for (const { partition, nodeId, lag } of followers(source)) {
-        if (lag === undefined) continue
-        const { topic, index } = partition
-        emit({ topic, partition: String(index), follower: String(nodeId) }, lag)
-      }
+      return source.eachLed(({ topic, index, leader, logEndOffset }) => {
+        for (const { nodeId, position } of leader?.remotes ?? []) {
+          // The lag is unknown until the follower has reported its position.
+          if (position < 0) continue
+          const labels = { topic, partition: String(index), follower: String(nodeId) }
+          emit(labels, Math.max(0, logEndOffset - position))
+        }
+      })
     },
   },
   {
@@ -33,13 +27,15 @@ const REPLICAS: readonly Family[] = [
     help:
       'Time since the follower was last caught up; the maximum over the partitions led by ' +
       'this node.',
-    collect(source, emit) {
+    *collect(source, emit) {
       const nowMs = source.clock.monotonicMs()
       const longest = new Map<number, number>()
-      for (const { nodeId, isCaughtUp, caughtUpMs } of followers(source)) {
-        const lagMs = isCaughtUp ? 0 : Math.max(0, nowMs - caughtUpMs)
-        longest.set(nodeId, Math.max(longest.get(nodeId) ?? 0, lagMs))
-      }
+      yield* source.eachLed(({ leader }) => {
+        for (const { nodeId, isAtEnd, caughtUpMs } of leader?.remotes ?? []) {
+          const lagMs = isAtEnd ? 0 : Math.max(0, nowMs - caughtUpMs)
+          longest.set(nodeId, Math.max(longest.get(nodeId) ?? 0, lagMs))
+        }
+      })
       for (const [nodeId, lagMs] of longest) emit({ follower: String(nodeId) }, lagMs / 1000)
     },
   },
@@ -85,21 +81,25 @@ const REPLICAS: readonly Family[] = [
       'copy of the records is quarantined first.',
     ({ node }) => node.replicationProbe.quarantineCopies,
   ),
-  single(
+  walked(
     'odradek_replicas_without_room',
     'gauge',
     'Number of replicas that cannot follow their leader until there is disk space to ' +
       'quarantine committed records before truncation.',
-    (source) => replicasInDoubt(source).get('quarantine-blocked')!,
+    function* (source) {
+      return (yield* replicasInDoubt(source)).get('quarantine-blocked')!
+    },
   ),
-  labelled(
-    'odradek_replicas_in_doubt',
-    'gauge',
-    'Number of replicas on this node whose integrity is in doubt, by kind of doubt. Each kind ' +
+  {
+    name: 'odradek_replicas_in_doubt',
+    type: 'gauge',
+    help:
+      'Number of replicas on this node whose integrity is in doubt, by kind of doubt. Each kind ' +
       'has an automatic remedy, except for storage-failed and missing-log.',
-    'kind',
-    replicasInDoubt,
-  ),
+    *collect(source, emit) {
+      for (const [kind, count] of yield* replicasInDoubt(source)) emit({ kind }, count)
+    },
+  },
   single(
     'odradek_replica_fetch_errors_total',
     'counter',
@@ -147,33 +147,21 @@ const QUORUM: readonly Family[] = [
 
 export const REPLICATION_FAMILIES: readonly Family[] = [...REPLICAS, ...QUORUM]
 
-/** Yields the followers of the partitions that this node leads. */
-function* followers(source: Source): Generator<Follower> {
-  for (const partition of source.led()) {
-    for (const remote of partition.leader?.remotes ?? []) {
-      yield {
-        partition,
-        nodeId: remote.nodeId,
-        lag:
-          remote.position < 0 ? undefined : Math.max(0, partition.logEndOffset - remote.position),
-        isCaughtUp: remote.isAtEnd,
-        caughtUpMs: remote.caughtUpMs,
-      }
-    }
-  }
-}
-
 function raftState({ node: { quorum, settings } }: Source): (typeof RAFT_STATES)[number] {
   const isVoter = quorum.voters.some(({ nodeId }) => nodeId === settings.nodeId)
   return isVoter || quorum.role !== 'follower' ? quorum.role : 'observer'
 }
 
-function replicasInDoubt({ node }: Source): Map<string, number> {
+/** Includes the assigned replicas whose logs are not open. */
+function* replicasInDoubt({ node }: Source): Steps<Map<string, number>> {
   const counts = new Map(Object.keys(RULES).map((kind) => [kind, 0]))
-  for (const doubts of node.partitions.doubts()) {
-    if (doubts.length === 0) continue
-    for (const kind of new Set(doubts.map((one) => one.kind)))
-      counts.set(kind, counts.get(kind)! + 1)
+  for (const { name, partitions } of node.partitions.image.topics.values()) {
+    yield* walk(partitions, ({ index, replicas }) => {
+      const doubts = node.store.doubtsOf(name, index)
+      if (doubts.length === 0 || !replicas.includes(node.settings.nodeId)) return
+      for (const kind of new Set(doubts.map((one) => one.kind)))
+        counts.set(kind, counts.get(kind)! + 1)
+    })
   }
   return counts
 }

@@ -98,9 +98,10 @@ const REQUESTS: readonly Family[] = [
     help:
       'Number of delayed requests, by operation: produce (waiting for replication), fetch ' +
       '(for records) or join (for other group members).',
-    collect({ node }, emit) {
+    *collect(source, emit) {
+      const { node } = source
       let produces = 0
-      for (const partition of node.partitions.all()) produces += partition.writes.waiting
+      yield* source.eachReplica(({ writes }) => (produces += writes.waiting))
       emit({ operation: 'produce' }, produces)
       emit({ operation: 'fetch' }, node.server.probe.waitingFetches)
       emit({ operation: 'join' }, node.census.latest.waitingJoins)

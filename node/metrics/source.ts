@@ -6,16 +6,18 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Collection, Histogram, Labels, MetricType } from '../../base/metrics.ts'
 import { FixedLabels } from '../../base/real/exposition.ts'
+import { type Steps, walk } from '../../base/slices.ts'
 import type { World } from '../../base/world.ts'
 import type { PartitionImage } from '../../kafka/metadata/image/image.ts'
 import type { Partition } from '../../replication/partition.ts'
-import type { HealthReport } from '../health/findings/finding.ts'
 import { GroupLags } from '../health/samples/group-lags.ts'
 import type { PartitionCounts } from '../health/samples/metadata.ts'
-import { partitionCountsOf } from '../health/samples/metadata.ts'
 import type { Node } from '../node.ts'
 
 export type Emit = (labels: Labels, value: number | Histogram) => void
+
+type Visit = (partition: Partition) => void
+export type ReadPartition = (partition: Partition) => number | undefined
 
 /** A metric family. Dashboards and alerts rely on its name, type and help text. */
 export interface Family {
@@ -37,8 +39,6 @@ export class Source {
   readonly certificateEndsMs: () => number | undefined
   readonly clock: Clock
   readonly lags: GroupLags
-  /** The report of the current scrape. Two families share it, because it scans every partition. */
-  health: HealthReport | undefined
   readonly #labels = new WeakMap<Partition, FixedLabels>()
   #load = performance.eventLoopUtilization()
   #loadAtMs = Number.NEGATIVE_INFINITY
@@ -69,22 +69,39 @@ export class Source {
   }
 
   get counts(): PartitionCounts {
-    return partitionCountsOf(this.node.partitions.image, this.node.settings)
+    return this.node.health.counts
   }
 
-  /** Yields the partitions that this node leads. While it is fenced, it leads none. */
-  *led(): Generator<Partition> {
+  /** Visits the partitions that this node leads. While it is fenced, it leads none. */
+  *eachLed(visit: Visit): Steps<void> {
     const { partitions, settings } = this.node
     if (partitions.image.brokers.get(settings.nodeId)?.isFenced) return
-    for (const partition of partitions.all()) if (partition.isLeader) yield partition
+    yield* this.eachReplica((partition) => partition.isLeader && visit(partition))
+  }
+
+  eachReplica(visit: Visit): Steps<void> {
+    return walk(this.node.partitions.all(), visit)
+  }
+
+  /** Adds up `read` for each topic. Undefined values are left out. */
+  *sumsByTopic(of: 'eachLed' | 'eachReplica', read: ReadPartition): Steps<Map<string, number>> {
+    const sums = new Map<string, number>()
+    yield* this[of]((partition) => {
+      const value = read(partition)
+      if (value !== undefined) sums.set(partition.topic, (sums.get(partition.topic) ?? 0) + value)
+    })
+    return sums
   }
 
   /** The directories of the logs that are offline after a storage failure. */
-  failedLogs(): string[] {
-    const failed = [...this.node.partitions.all()].filter(({ state }) => state === 'failed')
-    return [...this.node.store.failedLogs(), ...failed.map(({ log }) => log)].map(
-      (one) => one.directory,
-    )
+  *failedLogs(): Steps<string[]> {
+    const failed = this.node.store.failedLogs().map(({ directory }) => directory)
+    yield* this.eachReplica(({ state, log }) => state === 'failed' && failed.push(log.directory))
+    return failed
+  }
+
+  *countFailedLogs(): Steps<number> {
+    return (yield* this.failedLogs()).length
   }
 
   get isController(): boolean {
@@ -114,6 +131,33 @@ export function single(
   const collect: Family['collect'] = (source, emit) => {
     const value = read(source)
     if (value !== undefined) emit({}, value)
+  }
+  return { name, type, help, collect }
+}
+
+/** Defines a family with a single series, whose value takes a walk over the partitions. */
+export function walked(
+  name: string,
+  type: MetricType,
+  help: string,
+  read: (source: Source) => Steps<number>,
+): Family {
+  function* collect(source: Source, emit: Emit): Steps<void> {
+    emit({}, yield* read(source))
+  }
+  return { name, type, help, collect }
+}
+
+/** Defines a family with a series for each topic, unless `sums` returns undefined. */
+export function perTopic(
+  name: string,
+  type: MetricType,
+  help: string,
+  sums: (source: Source) => Steps<Map<string, number>> | undefined,
+): Family {
+  function* collect(source: Source, emit: Emit): Steps<void> {
+    const steps = sums(source)
+    if (steps !== undefined) yield* walk(yield* steps, ([topic, sum]) => emit({ topic }, sum))
   }
   return { name, type, help, collect }
 }
@@ -149,25 +193,12 @@ export function perPartition(
   const collect: Family['collect'] = (source, emit) => {
     if (source.level !== 'partition') return
     const { topics } = source.node.partitions.image
-    for (const partition of source.led()) {
+    return source.eachLed((partition) => {
       const state = topics.get(partition.topic)?.partitions[partition.index]
       if (state !== undefined) emit(source.labelsOf(partition), read(partition, state))
-    }
+    })
   }
   return { name, type, help, collect }
-}
-
-/** Undefined values are left out. */
-export function sumsByTopic<T extends { readonly topic: string }>(
-  items: Iterable<T>,
-  read: (item: T) => number | undefined,
-): Map<string, number> {
-  const sums = new Map<string, number>()
-  for (const item of items) {
-    const value = read(item)
-    if (value !== undefined) sums.set(item.topic, (sums.get(item.topic) ?? 0) + value)
-  }
-  return sums
 }
 
 export const secondsOf = (ms: number | undefined) =>

@@ -2,7 +2,7 @@
 
 import type { TierPointer } from '../../storage/tier/format.ts'
 import type { Family } from './source.ts'
-import { labelled, secondsOf, single, sumsByTopic } from './source.ts'
+import { labelled, perTopic, secondsOf, single } from './source.ts'
 
 function byOperation(name: string, help: string, field: 'requests' | 'errors'): Family {
   return labelled(name, 'counter', help, 'operation', ({ node }) =>
@@ -16,11 +16,16 @@ function byTopic(
   help: string,
   read: (pointer: TierPointer, highWatermark: number) => number,
 ): Family {
-  return labelled(name, 'gauge', help, 'topic', (source) =>
-    sumsByTopic(source.node.tier ? source.led() : [], ({ topic, index, highWatermark }) => {
-      const pointer = source.node.partitions.image.topics.get(topic)?.partitions[index]?.tier
-      return pointer && read(pointer, highWatermark)
-    }),
+  return perTopic(
+    name,
+    'gauge',
+    help,
+    (source) =>
+      source.node.tier &&
+      source.sumsByTopic('eachLed', ({ topic, index, highWatermark }) => {
+        const pointer = source.node.partitions.image.topics.get(topic)?.partitions[index]?.tier
+        return pointer && read(pointer, highWatermark)
+      }),
   )
 }
 

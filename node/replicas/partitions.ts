@@ -36,7 +36,6 @@ import { copyRange, noCopy } from '../../replication/repair/range-copy.ts'
 import type { Replica } from '../../replication/role.ts'
 import type { ReplicaTransport } from '../../replication/stream/transport.ts'
 import { Starts } from '../../storage/log/concurrency.ts'
-import type { Doubt } from '../../storage/log/integrity/doubts.ts'
 import type { PartitionLog } from '../../storage/log/partition-log.ts'
 import type { RangeCopy, RangeRequest } from '../../storage/log/repair/range-messages.ts'
 import type { TierAccess } from '../../storage/tier/reader.ts'
@@ -411,16 +410,6 @@ export class Partitions implements DataPort {
     const kept = this.#disowned.keptLog(topicId, index)
     if (kept === undefined || range.isVerifyOnly) return noCopy('UNAVAILABLE')
     return copyRange(kept, fromOffset, toOffset)
-  }
-
-  /** The doubts about each replica that is assigned to this node, even if its log is not open. */
-  *doubts(): Generator<readonly Doubt[]> {
-    const { nodeId, store } = this.#deps
-    for (const { name, partitions } of this.#image.topics.values()) {
-      for (const { index, replicas } of partitions) {
-        if (replicas.includes(nodeId)) yield store.doubtsOf(name, index)
-      }
-    }
   }
 
   find(topic: string, index: number): Partition | undefined {

@@ -6,7 +6,7 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import { isMissing, ObjectStoreError } from '../../base/object-store.ts'
-import { Slices } from '../../base/slices.ts'
+import { BACKGROUND_SLICE_MS, Slices } from '../../base/slices.ts'
 import type { World } from '../../base/world.ts'
 import { storeConfigOf } from '../../kafka/config/object-store.ts'
 import { type MetadataImage, topicById } from '../../kafka/metadata/image/image.ts'
@@ -247,14 +247,11 @@ export class NodeTier implements TierAccess {
       if (!term.isCurrent()) this.#led.delete(partition)
     void this.#watchStore()
     this.onTick?.()
-    const slices = new Slices(this.clock)
-    for (const partition of this.#partitions!.all()) {
+    await new Slices(this.clock, BACKGROUND_SLICE_MS).each(this.#partitions!.all(), (partition) => {
       if (this.bucket.isClosed) return
       if (partition.tier.restoring !== undefined) this.#restore(partition)
-      if (partition.log.config.tier === undefined) continue
-      this.ledOf(partition)?.check()
-      if (slices.isOver()) await slices.rest()
-    }
+      if (partition.log.config.tier !== undefined) this.ledOf(partition)?.check()
+    })
     if (!this.bucket.isClosed) this.#timer = this.clock.after(this.tickMs, () => void this.#tick())
   }
 

@@ -174,7 +174,7 @@ async function fill({ group, topics, nowMs }: AgedCluster, scratch: string): Pro
       const logs = Array.from({ length: partitions }, (_, index) => `${name}-${index}`)
       for (const log of logs) linkLog(templates.get(history)!, join(dataDirectory, log), history)
       for (const file of [RECOVERY_POINTS, WATERMARKS]) {
-        const table = new CheckpointTable(disk, join(dataDirectory, file))
+        const table = new CheckpointTable({ disk, clock: realClock }, join(dataDirectory, file))
         for (const log of logs) table.set(log, history.batches)
         await table.save()
       }

@@ -1,5 +1,7 @@
 /** A simulated cluster of three nodes with an object store, for the tests of backups. */
+
 import { SimRandom } from '../../../base/sim/random.ts'
+import { finish } from '../../../base/slices.ts'
 import { localStoreSettings } from '../../../kafka/config/object-store.ts'
 import { type Client, string, topic } from '../../../libraries/client/client.ts'
 import { clientOn } from '../../../libraries/client/connected-client.ts'
@@ -60,15 +62,22 @@ export class BackedUp {
     }
   }
 
+  #reports() {
+    return this.all.cluster.running.map(({ running }) => {
+      finish(running!.health.scan())
+      return running!.health.report()
+    })
+  }
+
   /** The kinds of the findings of all nodes. */
   get findings(): string[] {
-    const reports = this.all.cluster.running.map(({ running }) => running!.health.report())
+    const reports = this.#reports()
     return [...new Set(reports.flatMap(({ findings }) => findings.map(({ kind }) => kind)))]
   }
 
   /** The evidence and the advice of all findings. */
   get advice(): string {
-    const reports = this.all.cluster.running.map(({ running }) => running!.health.report())
+    const reports = this.#reports()
     return reports
       .flatMap(({ findings }) => findings.map((it) => `${it.evidence} ${it.action}`))
       .join()

@@ -1,6 +1,8 @@
 /** Careless applications fill a tiny memory budget, and everything else must continue. */
+
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { finish } from '../../../base/slices.ts'
 import { SEED, seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import {
@@ -238,7 +240,7 @@ describe('a tiny budget for the state of clients', () => {
           return producers
         }
         Object.defineProperty(log, 'producers', { get })
-        clientState.sample()
+        finish(clientState.sample())
         const { usedBytes, limitBytes } = clientState.usage()
         await all.runFor(0)
         assert.ok(usedBytes > 0.6 * limitBytes, `${usedBytes}`)

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { finish } from '../../../base/slices.ts'
 import { seeds, shortOrLong, variants } from '../../../base/testing/test-run.ts'
 import { replicaSymptoms } from '../../../node/health/rules/replicas.ts'
 import { DATA_DIRECTORY } from '../runner/cluster.ts'
@@ -296,7 +297,7 @@ describe('chaos-tests/sim: unreadable and lost files', () => {
       const { partitions, store } = running!
       const coordinators = { phase: () => undefined }
       const symptoms = () =>
-        [...replicaSymptoms({ nodeId: leader, partitions, store, coordinators })].map(
+        finish(replicaSymptoms({ nodeId: leader, partitions, store, coordinators })).map(
           ({ kind }) => kind,
         )
       assert.deepEqual(symptoms(), ['corrupt-records'])

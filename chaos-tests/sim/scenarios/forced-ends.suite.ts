@@ -1,6 +1,7 @@
 /** An operator gives up the unreadable end of a log while the other replicas are out of sync. */
 
 import assert from 'node:assert/strict'
+import { finish } from '../../../base/slices.ts'
 import { ELIGIBLE_LEADERS_NOT_AVAILABLE, NONE } from '../../../base/wire/errors.ts'
 import { electLeaders, UNCLEAN_ELECTION } from '../../../base/wire/messages/43-elect-leaders.ts'
 import { skipCorrupt } from '../../../cli/commands/cluster/skip-corrupt.ts'
@@ -127,7 +128,7 @@ describe('chaos-tests/sim: an unclean election at an unreadable end', () => {
         await all.cluster.sim.runFor(15_000)
         const { partitions, store } = all.node(1).running!
         const sources = { nodeId: 1, partitions, store, coordinators: { phase: () => undefined } }
-        const [symptom] = replicaSymptoms(sources)
+        const [symptom] = finish(replicaSymptoms(sources))
         const offsets = /--offsets ([\d-]+)/.exec(symptom!.explain().action)![1]!
         await all.withClient((client) => {
           return skipCorrupt(client, { topic: 't', index: 0 }, { offsets, yes: true })

@@ -6,6 +6,7 @@
 
 import assert from 'node:assert/strict'
 import type { Labels } from '../../../base/metrics.ts'
+import { finish } from '../../../base/slices.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { partitionOf } from '../../../base/wire/coordinator-partition.ts'
 import { describeCluster } from '../../../base/wire/messages/60-describe-cluster.ts'
@@ -279,7 +280,7 @@ describe('chaos-tests/sim: health findings', () => {
       const { partitions, store } = all.node(4).running!
       partitions.find('single', 0)!.remedies.allowSkipping([{ fromOffset: 2, toOffset: 3 }])
       const coordinators = { phase: () => undefined }
-      const symptoms = () => [...replicaSymptoms({ nodeId: 4, partitions, coordinators, store })]
+      const symptoms = () => finish(replicaSymptoms({ nodeId: 4, partitions, coordinators, store }))
       assert.deepEqual(
         symptoms().map(({ kind, resource }) => [kind, resource]),
         [['corrupt-records', partitions.find('single', 0)]],

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { finish } from '../../../base/slices.ts'
 import { seeds } from '../../../base/testing/test-run.ts'
 import { electLeaders, UNCLEAN_ELECTION } from '../../../base/wire/messages/43-elect-leaders.ts'
 import { replicaSymptoms } from '../../../node/health/rules/replicas.ts'
@@ -234,7 +235,7 @@ describe('chaos-tests/sim: hidden leader epochs', () => {
       await all.cluster.sim.runFor(30_000)
       const { partitions, store } = all.node(2).running!
       const coordinators = { phase: () => undefined }
-      const symptoms = [...replicaSymptoms({ nodeId: 2, partitions, store, coordinators })]
+      const symptoms = finish(replicaSymptoms({ nodeId: 2, partitions, store, coordinators }))
       const { action } = symptoms.find(({ kind }) => kind === 'corrupt-records')!.explain()
       assert.match(action, /accept such a copy.*skip-corrupt t:0 --offsets 5`/)
       await topic.configure({ 'corrupt.skip.ranges': '0:5-5' })

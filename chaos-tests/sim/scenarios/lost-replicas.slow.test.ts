@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { finish } from '../../../base/slices.ts'
 import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { skipCorrupt } from '../../../cli/commands/cluster/skip-corrupt.ts'
 import { replicaSymptoms } from '../../../node/health/rules/replicas.ts'
@@ -18,7 +19,7 @@ async function skipAsAdvised(topic: CorruptedTopic, all: Operated): Promise<void
   const nodeId = all.partition('t')!.leader
   const { partitions, store } = all.node(nodeId).running!
   const sources = { nodeId, partitions, store, coordinators: { phase: () => undefined } }
-  const finding = [...replicaSymptoms(sources)].find(({ kind }) => kind === 'corrupt-records')
+  const finding = finish(replicaSymptoms(sources)).find(({ kind }) => kind === 'corrupt-records')
   assert.ok(finding !== undefined)
   const offsets = /--offsets ([\d-]+)/.exec(finding.explain().action)![1]!
   assert.equal(finding.explain().offsets, offsets)

@@ -5,6 +5,7 @@
 
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { finish } from '../../../base/slices.ts'
 import { seeds } from '../../../base/testing/test-run.ts'
 import { listOffsets } from '../../../base/wire/messages/02-list-offsets.ts'
 import { deleteRecords } from '../../../base/wire/messages/21-delete-records.ts'
@@ -134,6 +135,7 @@ class Tiered {
   findings(): string[] {
     if (this.replica === undefined) return []
     const node = this.all.node(this.replica.leaderId).running!
+    finish(node.health.scan())
     return node.health.report().findings.map(({ kind, evidence }) => `${kind} ${evidence}`)
   }
 }

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { finish } from '../../../base/slices.ts'
 import { seeds } from '../../../base/testing/test-run.ts'
 import { electLeaders } from '../../../base/wire/messages/43-elect-leaders.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
@@ -33,7 +34,7 @@ async function waits(topic: CorruptedTopic, all: Operated, ids: readonly number[
     assert.deepEqual(topic.events(nodeId, 'replica.unreadable_dropped'), [])
     const { partitions, store } = all.node(nodeId).running!
     const coordinators = { phase: () => undefined }
-    const [symptom] = replicaSymptoms({ nodeId, partitions, store, coordinators })
+    const [symptom] = finish(replicaSymptoms({ nodeId, partitions, store, coordinators }))
     assert.match(symptom!.explain().evidence, /cannot be read from offset \d+/)
     assert.match(symptom!.explain().action, /elect --unclean t:0/)
   }

@@ -73,6 +73,7 @@ import { decideDiskGeneration } from '../brokers/broker-states.ts'
 import { Demoter } from '../brokers/demoter.ts'
 import { Observer, type ObserverDeps } from '../fitness/observer.ts'
 import type { NodeDelays } from '../fitness/slowness.ts'
+import { hasSameLayout, type MetadataImage } from '../image/image.ts'
 import type { MetadataRecord } from '../image/records.ts'
 import { ElectionCounts } from '../partitions/election-counts.ts'
 import { BALANCE_MAX, balanceRecords, decideElectLeaders } from '../partitions/elections.ts'
@@ -203,6 +204,8 @@ export class Controller implements ControllerPort {
   #checkedAtMs = 0
   #expiredAtMs = Number.NEGATIVE_INFINITY
   #balancedAtMs = 0
+  /** The last image in which no leader had to change. */
+  #balancedImage: MetadataImage | undefined
   #reencryptedAtMs = Number.NEGATIVE_INFINITY
   /** The nodes that were last logged as lacking the encryption key. */
   #awaitingKey = ''
@@ -704,12 +707,15 @@ export class Controller implements ControllerPort {
     const intervalMs = settings.number('leader.imbalance.check.interval.seconds') * 1000
     if (nowMs - this.#balancedAtMs < intervalMs) return
     this.#balancedAtMs = nowMs
+    // Both checks visit every partition, and depend only on the metadata.
+    if (hasSameLayout(this.#deps.quorum.image, this.#balancedImage)) return
     // Run the unclean elections that topics allow, and any other outstanding repairs.
     this.#sessions.settle()
     if (!settings.boolean('auto.leader.rebalance.enable')) return
     void this.#decisions
       .add((view) => {
         const records = balanceRecords(view)
+        this.#balancedImage = records.length === 0 ? view.image : undefined
         return { records, result: records.length }
       })
       .then((count) => {

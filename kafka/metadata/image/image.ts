@@ -145,6 +145,17 @@ export interface MetadataImage {
  */
 export const DELETED_TOPICS_MAX = 10_000
 
+/** Whether two images agree on everything that placement and leadership depend on. */
+export function hasSameLayout(image: MetadataImage, other: MetadataImage | undefined): boolean {
+  const isSame = (['topics', 'configs', 'features'] as const).every(
+    (key) => image[key] === other?.[key],
+  )
+  // The disk generations advance every few seconds while records are written.
+  const brokersOf = ({ brokers }: MetadataImage) =>
+    JSON.stringify([...brokers.values()].map((broker) => ({ ...broker, diskGeneration: 0 })))
+  return isSame && brokersOf(image) === brokersOf(other!)
+}
+
 export const EMPTY_IMAGE: MetadataImage = {
   offset: -1,
   epoch: -1,

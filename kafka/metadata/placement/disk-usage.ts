@@ -20,6 +20,7 @@ const PARTNERS_MAX = 16
 export function* evenOutBytes(layout: Layout, topics: readonly TopicLayout[]): Steps {
   const { bytes, available } = layout
   const meanBytes = available.reduce((sum, node) => sum + bytes[node]!, 0) / available.length
+  if (meanBytes === 0) return
   const toleranceBytes = Math.max(TOLERANCE * meanBytes, TOLERANCE_BYTES_MIN)
   const smallestFirst = topics
     .flatMap(({ partitions }) => partitions)

@@ -119,7 +119,11 @@ export function* planMoves({ nodes, topics: existing, scope }: PlanRequest): Ste
     for (const partition of partitions) keepLeader(layout, partition)
   }
   yield* spread(layout, topics, limited(leaderRole(layout)))
-  const replicas = all.map((partitions) => partitions.map((one) => layout.idsOf(one.replicas)))
+  const replicas: number[][][] = []
+  for (const partitions of all) {
+    yield
+    replicas.push(partitions.map((one) => layout.idsOf(one.replicas)))
+  }
   return { replicas, crowdedCount }
 }
 

@@ -60,7 +60,7 @@ export function* planCluster(
   const obstacle = obstacleOf(image, registered, request)
   if (obstacle !== undefined) return { ...NO_PLAN, obstacle }
   const topics = yield* existingTopics(context, request)
-  const nodes = withEmptiedNodes(registered, image, topics, request.joiningNodes)
+  const nodes = yield* withEmptiedNodes(registered, image, topics, request.joiningNodes)
   const plan = yield* planMoves({ nodes, topics, scope: isEmptying ? 'leaving' : 'all' })
   const summary = new Summary(image, nodes)
   for (const [at, { name, partitions }] of topics.entries()) {
@@ -143,14 +143,15 @@ function* existingTopics(
  * Adds the unregistered nodes that still have replicas, as leaving. A node that the plan in
  * progress is emptying counts as leaving too.
  */
-function withEmptiedNodes(
+function* withEmptiedNodes(
   registered: readonly PlacementNode[],
   image: MetadataImage,
   topics: readonly ExistingTopic[],
   joiningNodes: readonly number[],
-): PlacementNode[] {
+): Steps<PlacementNode[]> {
   const [present, future] = [new Set<number>(), new Set<number>()]
   for (const { name, partitions } of topics) {
+    yield
     for (const { replicas } of partitions) for (const id of replicas) future.add(id)
     for (const one of image.topics.get(name)!.partitions)
       for (const id of one.replicas) present.add(id)

@@ -3,7 +3,7 @@
 import { groupBy } from '../../../base/group-by.ts'
 import { counted } from '../../../base/units.ts'
 import { demotedNodes } from '../../../kafka/metadata/image/demoted-nodes.ts'
-import type { MetadataImage, PartitionImage } from '../../../kafka/metadata/image/image.ts'
+import type { PartitionImage } from '../../../kafka/metadata/image/image.ts'
 import { ofKind } from '../findings/catalogue.ts'
 import type { Finding } from '../findings/finding.ts'
 import { detailsOf } from '../findings/visibility.ts'
@@ -13,7 +13,6 @@ import { listOf } from './placement.ts'
 const NAMED_PARTITIONS = 10
 
 export interface AvailabilityFacts {
-  readonly image: MetadataImage
   readonly counts: PartitionCounts
   readonly unreachableNodes: readonly number[]
   isRunning(node: number): boolean
@@ -30,7 +29,8 @@ export function availabilityFindings(
   facts: AvailabilityFacts,
   isVisible: (topic: string) => boolean = () => true,
 ): Finding[] {
-  const { image, counts, unreachableNodes } = facts
+  const { counts, unreachableNodes } = facts
+  const { image } = counts
   const findings = [...image.brokers.values()]
     .filter(({ id, isFenced }) => isFenced || unreachableNodes.includes(id))
     .map(({ id, isFenced }) => nodeDown(id, isFenced, facts))

@@ -6,7 +6,7 @@ import type { LostRecords } from '../samples/lost-records.ts'
 import { listOf } from './placement.ts'
 
 export function* lostRecordWarnings(nodeId: number, lost: LostRecords): Generator<Warning> {
-  const [folders, partitions] = [lost.folders(), lost.partitions()]
+  const [folders, partitions] = [lost.folders, lost.partitions()]
   if (folders.length > 0) {
     yield {
       kind: 'records-missing',

@@ -2,6 +2,7 @@
 
 import { messageOf } from '../../../base/errors.ts'
 import { commandOf } from '../../../base/shell-command.ts'
+import { type Steps, walk } from '../../../base/slices.ts'
 import { errorName, NONE } from '../../../base/wire/errors.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import type { Doubt } from '../../../storage/log/integrity/doubts.ts'
@@ -29,26 +30,28 @@ export interface ReplicaSources {
   readonly isOutdated?: boolean
 }
 
-export function* replicaSymptoms(sources: ReplicaSources): Generator<Symptom> {
+export function* replicaSymptoms(sources: ReplicaSources): Steps<Symptom[]> {
   const { nodeId, store, partitions, coordinators } = sources
+  const found: Symptom[] = []
   for (const { name, partitions: images } of partitions.image.topics.values()) {
-    for (const { index, leader, replicas } of images) {
-      if (!replicas.includes(nodeId)) continue
+    yield* walk(images, ({ index, leader, replicas }) => {
+      if (!replicas.includes(nodeId)) return
       const replica = partitions.find(name, index)
-      const doubts = store.doubtsOf(name, index)
       if (replica === undefined) {
-        yield notOpen(doubts[0], name, index)
-        continue
+        found.push(notOpen(store.doubtsOf(name, index)[0], name, index))
+        return
       }
-      if (doubts.length > 0) yield* inDoubt(replica, doubts)
+      const { doubts } = replica.log.integrity
+      if (doubts.length > 0) found.push(...inDoubt(replica, doubts))
       // A partition that waits for the store has a finding of its own.
-      if (leader !== nodeId || sources.isOutdated || replica.tier.rejectsClients) continue
+      if (leader !== nodeId || sources.isOutdated || replica.tier.rejectsClients) return
       const blocked = blockedWrites(replica)
-      if (blocked !== undefined) yield blocked
-      const phase = coordinators.phase(name, index)
-      if (phase !== undefined && phase !== 'active') yield unavailableCoordinator(replica, phase)
-    }
+      if (blocked !== undefined) found.push(blocked)
+      const phase = coordinators.phase(name, index) ?? 'active'
+      if (phase !== 'active') found.push(unavailableCoordinator(replica, phase))
+    })
   }
+  return found
 }
 
 function notOpen(doubt: Doubt | undefined, topic: string, index: number): Symptom {

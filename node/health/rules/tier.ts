@@ -2,6 +2,7 @@
 
 import type { Clock } from '../../../base/clock.ts'
 import { isObjectError } from '../../../base/object-store.ts'
+import { type Steps, walk } from '../../../base/slices.ts'
 import { durationText } from '../../../base/units.ts'
 import { NO_STORE } from '../../../kafka/config/object-store.ts'
 import type { Partition } from '../../../replication/partition.ts'
@@ -44,31 +45,31 @@ export class TierHealth {
     return Math.floor((free * (clock.monotonicMs() - this.#first.atMs)) / 1000 / writtenBytes)
   }
 
-  *symptoms(partitions: Iterable<Partition>): Generator<Symptom> {
+  *symptoms(partitions: Iterable<Partition>): Steps<Symptom[]> {
     const { nodeId, clock, tier, appendedBytes } = this.#deps
     let message = tier?.bucket.failure?.message
     let evidenceNeeds: Permission[] = []
     const obstacle = tier?.obstacle
     let effect = 'Tiered topics keep all their local records.'
     const rivalKey = tier?.rivalKey
-    if (rivalKey !== undefined) yield contestedSymptom(tier!, rivalKey)
-    for (const partition of partitions) {
-      if (tier !== undefined) yield* backupSymptoms(partition, tier)
+    const found = rivalKey === undefined ? [] : [contestedSymptom(tier!, rivalKey)]
+    yield* walk(partitions, (partition) => {
+      if (tier !== undefined) found.push(...backupSymptoms(partition, tier))
       const { restoring, isMirroring } = partition.tier
-      if (partition.log.config.tier === undefined && (!restoring || isMirroring)) continue
+      if (partition.log.config.tier === undefined && (!restoring || isMirroring)) return
       if (partition.tier.isOutdated) effect = AFTER_RECOVERY
       if (tier === undefined) {
         message = `Topic ${partition.topic} needs the store, but ${NO_STORE}`
         evidenceNeeds = [describeTopic(partition.topic)]
-      } else yield* partitionSymptoms(partition, tier)
+      } else found.push(...partitionSymptoms(partition, tier))
       if (partition.log.config.tier !== undefined) message ??= obstacle
-    }
+    })
     if (message === undefined) {
       this.#first = undefined
-      return
+      return found
     }
     this.#first ??= { atMs: clock.monotonicMs(), appendedBytes: appendedBytes() }
-    yield {
+    found.push({
       kind: 'object-store-unavailable',
       resource: { node: nodeId },
       graceMs: STORE_GRACE_MS,
@@ -78,7 +79,8 @@ export class TierHealth {
         action:
           'Fix the store or its settings; `odradek doctor` tests it. Add disk space if needed.',
       }),
-    }
+    })
+    return found
   }
 
   #forecast(): string {

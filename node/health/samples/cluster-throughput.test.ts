@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { RpcError } from '../../../base/rpc.ts'
 import { SimWorld } from '../../../base/sim/world.ts'
+import { finish } from '../../../base/slices.ts'
 import { SEED } from '../../../base/testing/test-run.ts'
 import { simNodeSettings } from '../../../kafka/config/testing/node-settings.ts'
 import { EMPTY_IMAGE, type MetadataImage } from '../../../kafka/metadata/image/image.ts'
@@ -43,7 +44,7 @@ function meterOf(nodeId: number, rates: Readonly<Record<number, number>>): Throu
     }
   })
   for (let second = 0; second < 20; second++) {
-    meter.sample(flows as Flow[], second * 1000, second * 1000)
+    finish(meter.sample(flows as Flow[], second * 1000, second * 1000))
     for (const flow of flows) {
       flow.traffic.recordsIn += rates[flow.index]!
       flow.traffic.bytesIn += 10 * rates[flow.index]!
@@ -102,7 +103,7 @@ describe('node/health/samples/cluster-throughput', () => {
 
   it('says how much of the history a restarted node still covers', async () => {
     const restarted = new ThroughputMeter(3)
-    for (const atMs of [18_000, 19_000]) restarted.sample([], atMs, atMs)
+    for (const atMs of [18_000, 19_000]) finish(restarted.sample([], atMs, atMs))
     const found = await cluster([meterOf(1, { 0: 100 }), meterOf(2, {}), restarted], []).read()
     assert.deepEqual([found.history.length, found.completeSeconds], [20, 2])
   })

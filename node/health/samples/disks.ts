@@ -1,4 +1,6 @@
-import { groupBy } from '../../../base/group-by.ts'
+import { parentOf } from '../../../base/directories.ts'
+import { type Steps, walk } from '../../../base/slices.ts'
+import type { PartitionLog } from '../../../storage/log/partition-log.ts'
 import type { NodeView } from '../../node-view.ts'
 import { MINUTE_MS, Series } from './series.ts'
 
@@ -20,12 +22,15 @@ export interface DiskFacts {
   readonly directory: string
   readonly sizeBytes: number
   readonly usedBytes: Series
+  /** Only the topics that have grown. */
   readonly topics: readonly TopicUsage[]
 }
 
 export class DiskSamples {
   readonly #node: Pick<NodeView, 'settings' | 'partitions' | 'health'>
-  readonly #directories = new Map<string, { usedBytes: Series; topics: readonly TopicUsage[] }>()
+  readonly #directories = new Map<string, { usedBytes: Series; topics: TopicUsage[] }>()
+  /** By directory and topic. */
+  #sizes = new Map<string, Series>()
   #topicsDueMs = Number.NEGATIVE_INFINITY
 
   constructor(node: Pick<NodeView, 'settings' | 'partitions' | 'health'>) {
@@ -36,8 +41,8 @@ export class DiskSamples {
   }
 
   /** Omits the directories whose space is unknown. */
-  sample(atMs: number): DiskFacts[] {
-    if (atMs >= this.#topicsDueMs) this.#sampleTopics(atMs)
+  *sample(atMs: number): Steps<DiskFacts[]> {
+    if (atMs >= this.#topicsDueMs) yield* this.#sampleTopics(atMs)
     return [...this.#directories].flatMap(([directory, history]) => {
       const space = this.#node.health.spaces.get(directory)
       if (space === undefined || space.sizeBytes === 0) return []
@@ -46,23 +51,35 @@ export class DiskSamples {
     })
   }
 
-  #sampleTopics(atMs: number): void {
+  *#sampleTopics(atMs: number): Steps<void> {
     this.#topicsDueMs = atMs + MINUTE_MS
-    const replicas = [...this.#node.partitions.all()].filter((one) => one.isLogReadable)
-    const byDirectory = groupBy(replicas, ({ log }) => log.directory.replace(/\/[^/]*$/, ''))
-    for (const [path, directory] of this.#directories) {
-      const known = new Map(directory.topics.map(({ topic, sizeBytes }) => [topic, sizeBytes]))
-      const byTopic = groupBy(byDirectory.get(path) ?? [], ({ topic }) => topic)
-      directory.topics = [...byTopic].map(([topic, some]) => {
-        const sizeBytes = known.get(topic) ?? new Series(DISK_TREND_MS)
-        const totalBytes = some.reduce((sum, { log }) => sum + log.sizeBytes(), 0)
-        sizeBytes.add(atMs, totalBytes)
-        const { isDeleted, retentionMs, retentionBytes, segmentMs, segmentBytes } =
-          some[0]!.log.config
-        const limit = (value: number) => (isDeleted && value >= 0 ? value : Infinity)
-        const limits = { retentionMs: limit(retentionMs), retentionBytes: limit(retentionBytes) }
-        return { topic, sizeBytes, replicaCount: some.length, segmentMs, segmentBytes, ...limits }
-      })
-    }
+    const totals = new Map<string, { log: PartitionLog; bytes: number; replicaCount: number }>()
+    yield* walk(this.#node.partitions.all(), ({ topic, log, isLogReadable }) => {
+      if (!isLogReadable) return
+      const key = `${parentOf(log.directory)}/${topic}`
+      const { bytes = 0, replicaCount = 0 } = totals.get(key) ?? {}
+      totals.set(key, { log, bytes: bytes + log.sizeBytes(), replicaCount: replicaCount + 1 })
+    })
+    const known = this.#sizes
+    this.#sizes = new Map()
+    for (const directory of this.#directories.values()) directory.topics = []
+    yield* walk(totals, ([key, { log, bytes, replicaCount }]) => {
+      const sizeBytes = known.get(key) ?? new Series(DISK_TREND_MS)
+      sizeBytes.add(atMs, bytes)
+      this.#sizes.set(key, sizeBytes)
+      if (!(sizeBytes.increase > 0)) return
+      const { isDeleted, retentionMs, retentionBytes, segmentMs, segmentBytes } = log.config
+      const limit = (value: number) => (isDeleted && value >= 0 ? value : Infinity)
+      const limits = { retentionMs: limit(retentionMs), retentionBytes: limit(retentionBytes) }
+      const usage = {
+        topic: log.topic,
+        sizeBytes,
+        replicaCount,
+        segmentMs,
+        segmentBytes,
+        ...limits,
+      }
+      this.#directories.get(parentOf(key))?.topics.push(usage)
+    })
   }
 }

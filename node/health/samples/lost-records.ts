@@ -5,6 +5,7 @@
 
 import type { Clock } from '../../../base/clock.ts'
 import type { Disk } from '../../../base/disk.ts'
+import { inBackground, walk } from '../../../base/slices.ts'
 import { ignoreStorageError } from '../../../storage/log/shortage.ts'
 
 /** A large directory is listed less often, so that listings take a constant share of the time. */
@@ -22,9 +23,10 @@ export interface LostRecordsDeps {
 
 export class LostRecords {
   readonly path: string
+  /** The quarantine folders that held records at the last listing. */
+  folders: readonly string[] = []
   readonly #deps: LostRecordsDeps
   #isSaving = false
-  #folders: string[] = []
   #listAtMs = 0
 
   constructor(deps: LostRecordsDeps) {
@@ -60,25 +62,26 @@ export class LostRecords {
     return [...new Set(names)].filter((name) => name !== '')
   }
 
-  /** Returns the quarantine folders that hold records. */
-  folders(): readonly string[] {
+  async listFolders(): Promise<void> {
     const { clock, disk, directories } = this.#deps
-    if (clock.monotonicMs() < this.#listAtMs) return this.#folders
-    this.#folders = []
-    this.#listAtMs = clock.monotonicMs()
+    if (clock.monotonicMs() < this.#listAtMs) return
+    this.#listAtMs = Number.POSITIVE_INFINITY
+    const folders: string[] = []
+    let entryCount = 0
     for (const directory of directories) {
       try {
-        const entries = disk.list(directory)
-        this.#listAtMs += entries.length * PAUSE_MS_PER_ENTRY
-        for (const { name, isDirectory } of entries) {
-          if (!isDirectory || !name.endsWith('-stray')) continue
+        const visits = walk(await disk.listAsync(directory), ({ name, isDirectory }) => {
+          entryCount++
+          if (!isDirectory || !name.endsWith('-stray')) return
           const path = `${directory}/${name}`
-          if (disk.list(path).some((file) => file.name.endsWith('.log'))) this.#folders.push(path)
-        }
+          if (disk.list(path).some((file) => file.name.endsWith('.log'))) folders.push(path)
+        })
+        await inBackground(clock, visits)
       } catch (error) {
         ignoreStorageError(error) // The replicas in that directory have findings of their own.
       }
     }
-    return this.#folders
+    this.folders = folders.sort()
+    this.#listAtMs = clock.monotonicMs() + entryCount * PAUSE_MS_PER_ENTRY
   }
 }

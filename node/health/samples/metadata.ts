@@ -3,14 +3,14 @@
  * states, which is taken once for each image.
  */
 
+import { type Steps, walk } from '../../../base/slices.ts'
 import { isUnderReplicated, replicationFactorOf } from '../../../base/wire/replication-factor.ts'
 import type { Settings } from '../../../kafka/config/settings.ts'
 import type { MetadataDelta } from '../../../kafka/metadata/image/apply.ts'
 import type { MetadataImage, PartitionImage } from '../../../kafka/metadata/image/image.ts'
-import { leaderOf, topicById } from '../../../kafka/metadata/image/image.ts'
+import { hasSameLayout, leaderOf, topicById } from '../../../kafka/metadata/image/image.ts'
 import { ClusterRules } from '../../../kafka/metadata/partitions/cluster-rules.ts'
 import { requiredIsr } from '../../../kafka/metadata/partitions/partition-change.ts'
-import type { NodeView } from '../../node-view.ts'
 import { MINUTE_MS } from './series.ts'
 
 export interface NodeCounts {
@@ -36,6 +36,7 @@ export interface FragileTopic {
 }
 
 export interface PartitionCounts {
+  readonly image: MetadataImage
   readonly offline: TopicPartitionState[]
   /** Excludes the offline partitions. */
   readonly underReplicated: TopicPartitionState[]
@@ -45,17 +46,12 @@ export interface PartitionCounts {
   readonly own: NodeCounts
 }
 
-const counted = new WeakMap<Settings, { image: MetadataImage; counts: PartitionCounts }>()
+const counted = new WeakMap<Settings, PartitionCounts>()
 
 /** `settings` are those of the node, which `own` describes. */
-export function partitionCountsOf(image: MetadataImage, settings: Settings): PartitionCounts {
-  if (counted.get(settings)?.image !== image) {
-    counted.set(settings, { image, counts: countPartitions(image, settings) })
-  }
-  return counted.get(settings)!.counts
-}
-
-function countPartitions(image: MetadataImage, settings: Settings): PartitionCounts {
+export function* countPartitions(image: MetadataImage, settings: Settings): Steps<PartitionCounts> {
+  const known = counted.get(settings)
+  if (known !== undefined && hasSameLayout(image, known.image)) return known
   const own = {
     replicas: 0,
     leaders: 0,
@@ -65,6 +61,7 @@ function countPartitions(image: MetadataImage, settings: Settings): PartitionCou
     reassigning: 0,
   }
   const counts: PartitionCounts = {
+    image,
     offline: [],
     underReplicated: [],
     fragile: [],
@@ -75,32 +72,25 @@ function countPartitions(image: MetadataImage, settings: Settings): PartitionCou
   for (const { name: topic, partitions } of image.topics.values()) {
     const minIsr = rules.of(topic).minInsyncReplicas
     let replicationFactor = Infinity
-    for (const state of partitions) {
+    yield* walk(partitions, (state) => {
       const leader = leaderOf(image, state)
       replicationFactor = Math.min(replicationFactor, replicationFactorOf(state))
       if (leader < 0) counts.offline.push({ topic, state })
       else if (isUnderReplicated(state)) counts.underReplicated.push({ topic, state })
       if (leader !== state.replicas[0]) counts.notPreferred++
       if (state.replicas.includes(settings.nodeId)) own.replicas++
-      if (leader !== settings.nodeId) continue
+      if (leader !== settings.nodeId) return
       const margin = state.isr.length - requiredIsr(minIsr, state)
       own.leaders++
       if (isUnderReplicated(state)) own.underReplicated++
       if (margin < 0) own.underMinIsr++
       if (margin === 0) own.atMinIsr++
       if (state.addingReplicas.length + state.removingReplicas.length > 0) own.reassigning++
-    }
+    })
     if (replicationFactor <= minIsr) counts.fragile.push({ name: topic, minIsr, replicationFactor })
   }
+  counted.set(settings, counts)
   return counts
-}
-
-/** Whether the process of a node responds, which it also does while it is fenced. */
-export function isRunning(
-  { settings, member }: Pick<NodeView, 'settings' | 'member'>,
-  id: number,
-): boolean {
-  return id === settings.nodeId || member.mesh.peers.isUp(id)
 }
 
 const WINDOW_MS = 10 * MINUTE_MS

@@ -8,6 +8,7 @@
 
 import type { Clock } from '../../../base/clock.ts'
 import { RpcError, type RpcPeer } from '../../../base/rpc.ts'
+import { type Steps, walk } from '../../../base/slices.ts'
 import { TRANSACTIONS_TOPIC } from '../../../kafka/coordinator/transaction/records.ts'
 import type { TransactionCoordinator } from '../../../kafka/coordinator/transaction/transaction-coordinator.ts'
 import type { MetadataImage } from '../../../kafka/metadata/image/image.ts'
@@ -68,24 +69,24 @@ export class OpenTransactions {
     )
   }
 
-  sample(replicas: Iterable<Partition>): Iterable<Blocked> {
+  *sample(replicas: Iterable<Partition>): Steps<Iterable<Blocked>> {
     const { clock } = this.#deps
-    const before = this.#blocked
-    this.#blocked = new Map()
-    for (const replica of replicas) {
-      if (replica.state !== 'leading') continue
+    const found = new Map<Partition, Blocked>()
+    yield* walk(replicas, (replica) => {
+      if (replica.state !== 'leading' || replica.tier.rejectsClients) return
       const offset = replica.lastStableOffset
-      if (offset >= replica.highWatermark) continue
+      if (offset >= replica.highWatermark) return
       // The transaction's marker may be in a corrupt range, which is reported separately. Advising
       // the operator to abort the transaction would be wrong in that case.
-      if (replica.log.integrity.holes.some(({ toOffset }) => toOffset > offset)) continue
-      let blocked = before.get(replica)
+      if (replica.log.integrity.holes.some(({ toOffset }) => toOffset > offset)) return
+      let blocked = this.#blocked.get(replica)
       if (blocked?.offset !== offset) {
         blocked = { replica, offset, sinceMs: clock.monotonicMs(), owner: undefined }
       }
-      this.#blocked.set(replica, blocked)
-    }
-    return this.#blocked.values()
+      found.set(replica, blocked)
+    })
+    this.#blocked = found
+    return found.values()
   }
 
   /** How long the last stable offset of a partition that this node leads has stalled. */

@@ -1,16 +1,13 @@
 /** Plans a rebalance without sizes, which shows how even the cluster could be. */
 
 import type { Clock } from '../../../base/clock.ts'
-import { Slices } from '../../../base/slices.ts'
-import type { MetadataImage } from '../../../kafka/metadata/image/image.ts'
+import { inBackground } from '../../../base/slices.ts'
+import { hasSameLayout, type MetadataImage } from '../../../kafka/metadata/image/image.ts'
 import { dedicatedNodes } from '../../../kafka/metadata/placement/cluster-layout.ts'
-import type { Steps } from '../../../kafka/metadata/placement/spread.ts'
 import type { ClusterPlan, PlanningContext } from '../../../kafka/metadata/rebalance/planning.ts'
 import { NO_PLAN, planCluster } from '../../../kafka/metadata/rebalance/planning.ts'
 import { storedPlan } from '../../../kafka/metadata/rebalance/stored-plan.ts'
 
-/** How long a review may hold the event loop. It continues at the next call. */
-const TURN_MS = 10
 /** A large cluster is reviewed less often, so that reviews take a constant share of the time. */
 const PAUSE_MS_PER_PARTITION = 2
 const SMALL_CLUSTER_PARTITIONS = 500
@@ -29,7 +26,6 @@ export class PlacementReview {
   /** The result of the last complete review. */
   plan: ClusterPlan = NO_PLAN
   readonly #clock: Clock
-  #steps: Steps<ClusterPlan> | undefined
   /** The image that the last review began with. */
   #reviewed: MetadataImage | undefined
   #nextReviewMs = 0
@@ -38,30 +34,22 @@ export class PlacementReview {
     this.#clock = clock
   }
 
-  /** A review may take several calls in a large cluster. */
-  sample(context: PlanningContext, isReviewer: boolean): void {
+  async sample(context: PlanningContext, isReviewer: boolean): Promise<void> {
     const { image } = context
     if (!isReviewer || storedPlan(image) !== undefined) {
       this.plan = NO_PLAN
-      this.#steps = undefined
       this.#reviewed = undefined
       return
     }
-    const isDue = image !== this.#reviewed && this.#clock.monotonicMs() >= this.#nextReviewMs
-    if (this.#steps === undefined && isDue) {
-      this.#reviewed = image
-      const nodes = { leavingNodes: [], joiningNodes: [] }
-      const request = { ...nodes, goal: 'rebalance', replicationFactor: 0, sizes: [], disks: [] }
-      this.#steps = planCluster(context, request)
-    }
-    const slice = new Slices(this.#clock, TURN_MS)
-    while (this.#steps !== undefined && !slice.isOver()) {
-      const step = this.#steps.next()
-      if (step.done !== true) continue
-      this.plan = step.value
-      this.#steps = undefined
-      const excess = Math.max(0, image.partitionCount - SMALL_CLUSTER_PARTITIONS)
-      this.#nextReviewMs = this.#clock.monotonicMs() + excess * PAUSE_MS_PER_PARTITION
-    }
+    if (hasSameLayout(image, this.#reviewed) || this.#clock.monotonicMs() < this.#nextReviewMs)
+      return
+    this.#reviewed = image
+    this.#nextReviewMs = Number.POSITIVE_INFINITY
+    const nodes = { leavingNodes: [], joiningNodes: [] }
+    const request = { ...nodes, goal: 'rebalance', replicationFactor: 0, sizes: [], disks: [] }
+    const plan = await inBackground(this.#clock, planCluster(context, request))
+    if (this.#reviewed === image) this.plan = plan
+    const excess = Math.max(0, image.partitionCount - SMALL_CLUSTER_PARTITIONS)
+    this.#nextReviewMs = this.#clock.monotonicMs() + excess * PAUSE_MS_PER_PARTITION
   }
 }

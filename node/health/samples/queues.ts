@@ -1,5 +1,6 @@
 /** Samples the failed and the deleted jobs of the partitions that this node leads. */
 
+import { type Steps, walk } from '../../../base/slices.ts'
 import type { NodeView } from '../../node-view.ts'
 import { takesDeadLetters } from '../../share/dead-letter-topics.ts'
 import type { Place } from './recent-counts.ts'
@@ -31,34 +32,34 @@ export class QueueSamples {
    * Returns the total so far. Workers write their own dead letters and then accept the job, so only
    * the leader of the dead-letter topic sees all failures.
    */
-  countDeadLetters(atMs: number): number {
+  *countDeadLetters(atMs: number): Steps<number> {
     const { partitions } = this.#node
-    for (const { topic, traffic } of partitions.all()) {
+    yield* walk(partitions.all(), ({ topic, traffic }) => {
       const written = traffic.recordsIn - traffic.controlRecordsIn
       const count = written - (this.#written.get(traffic) ?? 0)
-      if (count === 0) continue
+      if (count === 0) return
       this.#written.set(traffic, written)
-      if (!takesDeadLetters(partitions.image, topic)) continue
+      if (!takesDeadLetters(partitions.image, topic)) return
       this.#deadLetters += count
       this.#failed.add({ topic }, count, atMs)
-    }
+    })
     return this.#deadLetters
   }
 
-  sample(atMs: number): QueueFacts {
+  *sample(atMs: number): Steps<QueueFacts> {
     const { fetches, queues } = this.#node.coordinators.shares
     const blocked: Required<Place>[] = []
-    this.countDeadLetters(atMs)
-    for (const led of fetches.partitions.all()) {
+    yield* this.countDeadLetters(atMs)
+    yield* walk(fetches.partitions.all(), (led) => {
       const losses = led.state?.losses
       const place = { group: led.key.groupId, topic: led.replica.topic }
       if (led.deadLetterFailure !== undefined) blocked.push(place)
-      if (losses === undefined) continue
+      if (losses === undefined) return
       const { discarded = 0, deleted = 0 } = this.#losses.get(losses) ?? {}
       this.#losses.set(losses, { ...losses })
       if (losses.discarded > discarded) this.#failed.add(place, losses.discarded - discarded, atMs)
       if (losses.deleted > deleted) this.#deleted.add(place, losses.deleted - deleted, atMs)
-    }
+    })
     const holds = queues.all().map(({ replica, heldBytes, hold }) => {
       return { topic: replica.topic, share: heldBytes / hold.bytesMax }
     })

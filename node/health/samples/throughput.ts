@@ -2,7 +2,9 @@
  * Measures the inbound rate of each partition that this node leads, and their total. Rates cover
  * the last ten seconds, or the time since this node became leader. Totals are kept for 15 minutes.
  */
+
 import { assert } from '../../../base/assert.ts'
+import { type Steps, walk } from '../../../base/slices.ts'
 import { isInternalTopic } from '../../../base/wire/topic-names.ts'
 
 const WINDOW_SECONDS = 10
@@ -54,6 +56,8 @@ class Track {
   /** Number of recent samples that the rate covers; 0 while another node leads. */
   steps = 0
   lastSeen = 0
+  recordsPerSecond = 0
+  bytesPerSecond = 0
   #records = 0
   #bytes = 0
   #idleSteps = 0
@@ -86,19 +90,19 @@ export class ThroughputMeter {
    * Call once per second with all hosted partitions. Followers are sampled too, so that the first
    * second after a leader change is measured.
    */
-  sample(
+  *sample(
     flows: Iterable<Flow>,
     monotonicMs: number,
     nowMs: number,
     isInternal = isInternalTopic,
-  ): void {
+  ): Steps<void> {
     const slot = this.#samples % this.#times.length
     this.#times[slot] = monotonicMs
     this.#samples++
     let recordsPerSecond = 0
     let internalRecordsPerSecond = 0
     let count = 0
-    for (const flow of flows) {
+    yield* walk(flows, (flow) => {
       let track = this.#tracks.get(flow)
       if (track === undefined) {
         track = new Track()
@@ -111,28 +115,24 @@ export class ThroughputMeter {
       track.steps = flow.isLeader ? Math.min(track.steps + 1, WINDOW_SECONDS, this.#samples - 1) : 0
       track.lastSeen = this.#samples
       const rate = this.#rate(track, track.window?.records)
+      track.recordsPerSecond = rate
+      track.bytesPerSecond = this.#rate(track, track.window?.bytes)
       recordsPerSecond += rate
       if (rate > 0 && isInternal(flow.topic)) internalRecordsPerSecond += rate
       count++
-    }
-    if (count < this.#tracks.size) this.#forgetGone()
+    })
+    yield* walk(count < this.#tracks.size ? this.#tracks : [], ([flow, { lastSeen }]) => {
+      if (lastSeen !== this.#samples) this.#tracks.delete(flow)
+    })
     if (this.#history.length === HISTORY_SECONDS) this.#history.shift()
     this.#history.push({ atMs: nowMs, recordsPerSecond, internalRecordsPerSecond })
-  }
-
-  #forgetGone(): void {
-    for (const [flow, track] of this.#tracks) {
-      if (track.lastSeen !== this.#samples) this.#tracks.delete(flow)
-    }
   }
 
   read(): Throughput {
     const partitions: PartitionRate[] = []
     const total = { recordsPerSecond: 0, bytesPerSecond: 0 }
-    for (const [flow, track] of this.#tracks) {
+    for (const [flow, { recordsPerSecond, bytesPerSecond }] of this.#tracks) {
       if (!flow.isLeader) continue
-      const recordsPerSecond = this.#rate(track, track.window?.records)
-      const bytesPerSecond = this.#rate(track, track.window?.bytes)
       total.recordsPerSecond += recordsPerSecond
       total.bytesPerSecond += bytesPerSecond
       partitions.push({

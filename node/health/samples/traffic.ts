@@ -3,6 +3,8 @@
  * this node has no client requests, or has a partition that receives enough to be hot.
  */
 
+import type { Clock } from '../../../base/clock.ts'
+import { inBackground, type Steps, walk } from '../../../base/slices.ts'
 import { isInternalTopic, VERIFY_PREFIX } from '../../../base/wire/topic-names.ts'
 import { ANONYMOUS } from '../../../kafka/client-permissions.ts'
 import type { NodeView } from '../../node-view.ts'
@@ -36,25 +38,26 @@ export interface TrafficFacts {
 
 export class TrafficComparison {
   readonly #node: NodeView
-  readonly #inflows: InflowSamples
+  readonly #clock: Clock
+  #inflows = new InflowSamples()
   readonly #consumedTopics: () => Iterable<string>
   #requests = { count: 0, changedMs: Number.NEGATIVE_INFINITY }
   readonly #heartbeats = new Series(QUIET_MS)
   #quietMs = Number.POSITIVE_INFINITY
 
-  constructor(node: NodeView, consumedTopics: () => Iterable<string>) {
+  constructor(node: NodeView, clock: Clock, consumedTopics: () => Iterable<string>) {
     this.#node = node
     this.#consumedTopics = consumedTopics
-    this.#inflows = new InflowSamples(node.settings.nodeId)
+    this.#clock = clock
     node.relay.serve(SERVICE, async (_user, body) => {
       const { topics } = JSON.parse(body.toString()) as { topics: string[] }
-      return Buffer.from(JSON.stringify(this.#describe(new Set(topics))))
+      return Buffer.from(JSON.stringify(this.#describe(topics)))
     })
   }
 
   async sample(atMs: number): Promise<TrafficFacts> {
     const { server, partitions } = this.#node
-    this.#inflows.sample(partitions.all(), atMs)
+    this.#inflows = await inBackground(this.#clock, this.#inflows.next(partitions.all(), atMs))
     const countOf = (names: readonly string[]) =>
       server.probe.apis.reduce(
         (sum, api) => sum + (api && names.includes(api.name) ? api.fromApplications : 0),
@@ -65,19 +68,18 @@ export class TrafficComparison {
     if (count !== this.#requests.count) this.#requests = { count, changedMs: atMs }
     this.#quietMs = atMs - this.#requests.changedMs
     const isQuiet = this.#quietMs >= QUIET_MS && this.#heartbeats.rate(atMs - QUIET_MS, atMs) === 0
-    const unvisited = isQuiet ? this.#inflows.ledTopics(QUIET_MS) : new Set<string>()
-    const busy = new Set([...this.#inflows.inflows()].filter(isBusy).map(({ topic }) => topic))
+    const unvisited = isQuiet ? this.#inflows.ledTopics : new Set<string>()
+    const busy = this.#inflows.busyTopics
     const nodes = unvisited.size + busy.size === 0 ? [] : await this.#askAll([...busy])
     return { unvisited, nodes }
   }
 
-  #describe(topics: ReadonlySet<string>): PeerTraffic {
-    const inflows = topics.size === 0 ? [] : [...this.#inflows.inflows()]
-    const used = new Set([...this.#inflows.writtenTopics(), ...this.#consumedTopics()])
+  #describe(topics: readonly string[]): PeerTraffic {
+    const used = new Set([...this.#inflows.writtenTopics, ...this.#consumedTopics()])
     return {
       hasClients: this.#quietMs <= 2 * SAMPLE_MS,
       usedTopics: [...used].slice(0, TOPICS_MAX),
-      inflows: inflows.filter(({ topic }) => topics.has(topic)),
+      inflows: topics.flatMap((topic) => this.#inflows.of(topic, this.#node.settings.nodeId)),
     }
   }
 
@@ -107,52 +109,45 @@ export interface Inflow {
 }
 
 /** Whether a partition has received enough to be hot, whatever the others received. */
-export const isBusy = ({ rates }: Inflow): boolean =>
+export const isBusy = ({ rates }: Pick<Inflow, 'rates'>): boolean =>
   rates.length >= HOT_MINUTES && rates.every((rate) => rate > HOT_BYTES_PER_SECOND)
 
-/** Samples the bytes that producers write to the partitions that this node leads. */
+/** One sample of the bytes that producers write to the partitions that this node leads. */
 class InflowSamples {
-  readonly #nodeId: number
-  #series = new Map<Flow, Series>()
+  /** The topics with a partition that this node has led for at least `QUIET_MS`. */
+  readonly ledTopics = new Set<string>()
+  /** The topics that were written within the last half minute. */
+  readonly writtenTopics = new Set<string>()
+  readonly busyTopics = new Set<string>()
+  readonly #topics = new Map<string, Map<Flow, Series>>();
 
-  constructor(nodeId: number) {
-    this.#nodeId = nodeId
+  *next(replicas: Iterable<Flow>, atMs: number): Steps<InflowSamples> {
+    const next = new InflowSamples()
+    yield* walk(replicas, (replica) => {
+      const { topic, isLeader, traffic } = replica
+      if (!isLeader || isInternalTopic(topic) || topic.startsWith(VERIFY_PREFIX)) return
+      const series = this.#topics.get(topic)?.get(replica) ?? new Series(HOT_MINUTES * MINUTE_MS)
+      series.add(atMs, traffic.bytesIn)
+      next.#topics.set(topic, (next.#topics.get(topic) ?? new Map()).set(replica, series))
+      if (series.spanMs >= QUIET_MS) next.ledTopics.add(topic)
+      if (series.latest > series.at(atMs - MINUTE_MS / 2)) next.writtenTopics.add(topic)
+      if (series.increase > 0 && isBusy({ rates: ratesOf(series) })) next.busyTopics.add(topic)
+    })
+    return next
   }
 
-  sample(replicas: Iterable<Flow>, atMs: number): void {
-    const known = this.#series
-    this.#series = new Map()
-    for (const replica of replicas) {
-      if (!replica.isLeader || isInternalTopic(replica.topic)) continue
-      if (replica.topic.startsWith(VERIFY_PREFIX)) continue
-      const series = known.get(replica) ?? new Series(HOT_MINUTES * MINUTE_MS)
-      series.add(atMs, replica.traffic.bytesIn)
-      this.#series.set(replica, series)
-    }
+  of(topic: string, leader: number): Inflow[] {
+    return [...(this.#topics.get(topic) ?? [])]
+      .filter(([{ isLeader }]) => isLeader)
+      .map(([{ index }, series]) => ({ topic, partition: index, leader, rates: ratesOf(series) }))
   }
+}
 
-  /** The topics with a partition that this node has led for at least `durationMs`. */
-  ledTopics(durationMs: number): Set<string> {
-    const led = [...this.#series].filter(([, { spanMs }]) => spanMs >= durationMs)
-    return new Set(led.map(([{ topic }]) => topic))
+function ratesOf(series: Series): number[] {
+  const rates: number[] = []
+  for (let minute = 1; minute * MINUTE_MS <= series.spanMs; minute++) {
+    const fromMs = series.lastMs - minute * MINUTE_MS
+    rates.push(Math.round(series.rate(fromMs, fromMs + MINUTE_MS)))
   }
-
-  /** Yields the topic of each partition that was written within the last half minute. */
-  *writtenTopics(): Generator<string> {
-    for (const [{ topic }, series] of this.#series) {
-      if (series.latest > series.at(series.lastMs - MINUTE_MS / 2)) yield topic
-    }
-  }
-
-  *inflows(): Generator<Inflow> {
-    for (const [{ topic, index, isLeader }, series] of this.#series) {
-      if (!isLeader) continue
-      const rates: number[] = []
-      for (let minute = 1; minute * MINUTE_MS <= series.spanMs; minute++) {
-        const fromMs = series.lastMs - minute * MINUTE_MS
-        rates.push(Math.round(series.rate(fromMs, fromMs + MINUTE_MS)))
-      }
-      yield { topic, partition: index, leader: this.#nodeId, rates }
-    }
-  }
+  return rates
 }

@@ -7,10 +7,12 @@
  */
 
 import { assert } from '../../../base/assert.ts'
+import type { Clock } from '../../../base/clock.ts'
 import { crc32c } from '../../../base/crc32c.ts'
 import { parentOf } from '../../../base/directories.ts'
 import type { Disk } from '../../../base/disk.ts'
 import { isDamage } from '../../../base/errors.ts'
+import { inBackground, type Steps, walk } from '../../../base/slices.ts'
 import { allOf, SharedWork } from '../concurrency.ts'
 import { readOrGarbage } from './unreadable.ts'
 
@@ -46,13 +48,15 @@ export function parseTable(text: string): string[] | undefined {
 /** Offsets keyed by `topic-partition`, as in the directory names. */
 export type Offsets = Map<string, number>
 
-export function renderOffsets(offsets: Offsets): string {
-  const rows: string[] = []
-  for (const [name, offset] of offsets) {
+/** A row that is deleted and set again between two steps appears twice, and the later one holds. */
+export function* renderOffsets(offsets: Offsets): Steps<string> {
+  let [rows, count] = ['', 0]
+  yield* walk(offsets, ([name, offset]) => {
     const dash = name.lastIndexOf('-')
-    rows.push(`${name.slice(0, dash)} ${name.slice(dash + 1)} ${offset}`)
-  }
-  return renderTable(rows)
+    rows += `${name.slice(0, dash)} ${name.slice(dash + 1)} ${offset}\n`
+    count++
+  })
+  return `${TABLE_VERSION}\n${count}\n${rows}`
 }
 
 export function parseOffsets(text: string): Offsets | undefined {
@@ -170,6 +174,7 @@ export class CheckpointTable {
   /** The file was corrupt or has been removed, so the absence of a row proves nothing. */
   readonly wasLost: boolean
   readonly #disk: Disk
+  readonly #clock: Clock
   readonly #offsets: Offsets
   #isChanged = false
   /**
@@ -183,8 +188,9 @@ export class CheckpointTable {
   /**
    * Reads the file. With `isExpected`, a missing file counts as corruption. Throws StorageError.
    */
-  constructor(disk: Disk, path: string, isExpected = false) {
+  constructor({ disk, clock }: { disk: Disk; clock: Clock }, path: string, isExpected = false) {
     this.#disk = disk
+    this.#clock = clock
     this.path = path
     const stored = readChecked(disk, path)
     const offsets = stored?.isIntact === true ? parseOffsets(stored.text) : undefined
@@ -246,7 +252,8 @@ export class CheckpointTable {
     this.#isChanged = false
     const lowerings = this.#lowerings
     try {
-      await writeChecked(this.#disk, this.path, renderOffsets(this.#offsets))
+      const text = await inBackground(this.#clock, renderOffsets(this.#offsets))
+      await writeChecked(this.#disk, this.path, text)
       for (const [name, change] of this.#lowered) {
         if (change <= lowerings) this.#lowered.delete(name)
       }

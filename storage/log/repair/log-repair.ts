@@ -23,7 +23,7 @@ import { discard, Replacement } from '../write/replacement.ts'
 import { trustedEnd } from '../write/truncation.ts'
 import { type Donor, Donors } from './donors.ts'
 import { applicableSkips, restoreEpochs } from './hidden-epochs.ts'
-import { type ScrubPace, scrubSegments } from './scrubber.ts'
+import { needsScrub, type ScrubPace, scrubSegments } from './scrubber.ts'
 import { HoleTooWide, RewriteAbandoned, SegmentRewrite } from './segment-rewrite.ts'
 
 export interface RepairOptions {
@@ -204,6 +204,10 @@ export class LogRepair {
   /** Verifies the segments that are due. Rejects with StorageError. */
   scrub(pace: ScrubPace): Promise<void> {
     return scrubSegments(this.#state, pace)
+  }
+
+  needsScrub(pace: Pick<ScrubPace, 'isDue'>): boolean {
+    return this.#state.segmentsFrom(this.#state.offsets.start).some((one) => needsScrub(one, pace))
   }
 
   /** Does nothing if the whole log directory is gone, because the node could not start from it. */

@@ -11,6 +11,7 @@ import type { Clock, Timer } from '../../../base/clock.ts'
 import type { Disk } from '../../../base/disk.ts'
 import { isShortage, StorageError } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logger.ts'
+import { inBackground, walk } from '../../../base/slices.ts'
 import { readOrGarbage } from '../files/unreadable.ts'
 import type { Segment } from '../segment/segment.ts'
 import { ignoreStorageError } from '../shortage.ts'
@@ -24,6 +25,12 @@ export interface ScrubPace {
   rest(bytes: number): Promise<boolean>
 }
 
+export function needsScrub(segment: Segment, pace: Pick<ScrubPace, 'isDue'>): boolean {
+  if (segment.state === 'gone' || (segment.state === 'active' && segment.isEmpty)) return false
+  // A corrupt segment is read in every round, in case the fault was transient.
+  return segment.holes.length > 0 || pace.isDue(segment)
+}
+
 /**
  * Verifies the segments of one log that are due, and reports damaged ones to the log. It reads from
  * the device, because the page cache can hide damage. The active segment is read up to the size
@@ -31,11 +38,9 @@ export interface ScrubPace {
  */
 export async function scrubSegments(state: LogState, pace: ScrubPace): Promise<void> {
   for (const segment of state.segmentsFrom(state.offsets.start)) {
-    if (segment.state === 'gone' || (segment.state === 'active' && segment.isEmpty)) continue
-    // A corrupt segment is read in every round, in case the fault was transient.
+    if (!needsScrub(segment, pace)) continue
     const known = segment.holes
     const isIntact = known.length === 0
-    if (isIntact && !pace.isDue(segment)) continue
     const verifying = verifySegment(state, segment, pace.rest.bind(pace), isIntact)
     const verification = await verifying.catch((error: unknown) => {
       if (error instanceof StorageError && !isShortage(error)) state.integrity.suspect(segment)
@@ -71,7 +76,10 @@ export interface ScrubbedLog {
   readonly isFailed: boolean
   readonly isClosed: boolean
   sizeBytes(): number
-  readonly repair: { scrub(pace: ScrubPace): Promise<void> }
+  readonly repair: {
+    needsScrub(pace: Pick<ScrubPace, 'isDue'>): boolean
+    scrub(pace: ScrubPace): Promise<void>
+  }
 }
 
 export interface ScrubbingDeps {
@@ -134,10 +142,18 @@ export class Scrubber {
   /** Runs one round over all logs. Storage errors are logged instead of thrown. */
   async run(): Promise<void> {
     if (this.#options.bytesPerSecond() === 0) return
-    const logs = [...this.#deps.logs()].map((log) => ({ log, name: nameOf(log) }))
+    const { clock } = this.#deps
+    const dueToMs = clock.monotonicMs() - this.#options.intervalMs()
+    const pace = { isDue: ({ scrubbedMs }: Segment) => scrubbedMs <= dueToMs }
+    const logs: { log: ScrubbedLog; name: string }[] = []
+    this.#totalBytes = 0
+    const selection = walk(this.#deps.logs(), (log) => {
+      this.#totalBytes += log.sizeBytes()
+      if (log.repair.needsScrub(pace)) logs.push({ log, name: nameOf(log) })
+    })
+    await inBackground(clock, selection)
     logs.sort((a, b) => (a.name < b.name ? -1 : 1))
-    this.#totalBytes = logs.reduce((sum, { log }) => sum + log.sizeBytes(), 0)
-    this.#savedMs = this.#deps.clock.monotonicMs()
+    this.#savedMs = clock.monotonicMs()
     const [firstName = '', firstOffset] = this.#isFirstRound ? this.#savedPosition() : []
     this.#isFirstRound = false
     for (const { log, name } of logs) {

@@ -3,7 +3,7 @@
  * recovery point is saved only after the records below it and their leader epochs are durable.
  */
 import { delay } from '../../../base/clock.ts'
-import { Slices } from '../../../base/slices.ts'
+import { inBackground, walk } from '../../../base/slices.ts'
 import type { CleanerCheckpoint } from '../compaction/cleaner.ts'
 import type { CheckpointKeeper, LogShared } from '../files/shared-resources.ts'
 import type { PartitionLog } from '../partition-log.ts'
@@ -96,39 +96,38 @@ export class Checkpointer implements CheckpointKeeper, CleanerCheckpoint {
 
   async #save(directory: LogDirectory, watermarkOf: WatermarkOf): Promise<void> {
     const { clock, logs } = this.#deps
-    const points = new Map<OpenLog, { readonly point: number; readonly start: number }>()
-    const slices = new Slices(clock)
-    for (const open of logs.all()) {
+    const points: { open: OpenLog; point: number; start: number }[] = []
+    const updates = walk(logs.values(), (open) => {
       const { name, log, parent } = open
-      if (slices.isOver()) await slices.rest()
-      // The log may have been removed meanwhile, and must then not be checkpointed.
-      if (!logs.has(open) || parent !== directory) continue
+      if (parent !== directory) return
       // During a truncation, keep the values that the truncation has set.
-      if (log.isEndChanging) continue
+      if (log.isEndChanging) return
       const point = log.upkeep.recoveryPoint
       // Keep the old start offset, so that the next startup also detects the lost records.
       const start = log.integrity.has('lost-start') ? log.savedLogStart : log.logStartOffset
-      points.set(open, { point, start })
+      points.push({ open, point, start })
       // An entry here, even at offset 0, means that the log was synced (see `wasSynced`).
       if (log.upkeep.isDirectoryDurable) directory.recoveryPoints.set(name, point)
       else directory.recoveryPoints.delete(name)
       if (start > 0) directory.logStarts.set(name, start)
       else directory.logStarts.delete(name)
-      const watermark = logs.active(name) && watermarkOf(log)
+      const watermark = open.state === 'active' ? watermarkOf(log) : undefined
       // Cap the high watermark at the synced offset. After a power loss, the unsynced offsets may
       // be assigned to different records.
       if (watermark !== undefined) {
         directory.watermarks.set(name, Math.min(watermark, log.syncedOffset))
       }
-    }
+    })
+    await inBackground(clock, updates)
     await directory.save()
-    for (const [open, { point, start }] of points) {
+    const confirmations = walk(points, ({ open, point, start }) => {
       const { name, log } = open
       // Skip logs that were removed, and values that were lowered, during the write.
-      if (!logs.has(open)) continue
+      if (!logs.has(open)) return
       if (directory.recoveryPoints.get(name) === point) log.offsets.recoveryPointSaved(point)
       if ((directory.logStarts.get(name) ?? 0) >= start) log.offsets.logStartSaved(start)
-    }
+    })
+    await inBackground(clock, confirmations)
   }
 
   async lower(directory: string, offset: number): Promise<void> {

@@ -9,7 +9,7 @@
 
 import type { Timer } from '../../../base/clock.ts'
 import { CorruptionError, isShortage, StorageError } from '../../../base/errors.ts'
-import { Slices } from '../../../base/slices.ts'
+import { BACKGROUND_SLICE_MS, Slices } from '../../../base/slices.ts'
 import {
   type CleanableSegment,
   Cleaner,
@@ -106,16 +106,14 @@ export class Cleaning {
 
   async #due(): Promise<Candidate[]> {
     const { clock, probe } = this.#deps
-    const slices = new Slices(clock)
     const due: Candidate[] = []
     let dirtiestRatio = 0
-    for (const log of [...this.#deps.logs()]) {
+    await new Slices(clock, BACKGROUND_SLICE_MS).each(this.#deps.logs(), (log) => {
       const need = this.#needOf(log)
-      if (need === undefined) continue
+      if (need === undefined) return
       dirtiestRatio = Math.max(dirtiestRatio, need.dirtyRatio)
       if (need.isDue) due.push({ log, need })
-      if (slices.isOver()) await slices.rest()
-    }
+    })
     probe.dirtiestRatio = dirtiestRatio
     due.sort((a, b) => b.need.dirtyRatio - a.need.dirtyRatio)
     return due.slice(0, ROUND_MAX)

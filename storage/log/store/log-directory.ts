@@ -98,10 +98,10 @@ export class LogDirectory {
     )
     const hasRun = disk.exists(`${path}/${LAST_RUN}`)
     this.hasRun = hasRun
-    this.recoveryPoints = new CheckpointTable(disk, `${path}/${RECOVERY_POINTS}`, hasRun)
-    this.logStarts = new CheckpointTable(disk, `${path}/${LOG_STARTS}`)
-    this.watermarks = new CheckpointTable(disk, `${path}/${WATERMARKS}`)
-    this.cleaned = new CheckpointTable(disk, `${path}/${CLEANED}`)
+    this.recoveryPoints = new CheckpointTable(deps, `${path}/${RECOVERY_POINTS}`, hasRun)
+    this.logStarts = new CheckpointTable(deps, `${path}/${LOG_STARTS}`)
+    this.watermarks = new CheckpointTable(deps, `${path}/${WATERMARKS}`)
+    this.cleaned = new CheckpointTable(deps, `${path}/${CLEANED}`)
   }
 
   /** Creates the directory if necessary and locks it. Throws UserError if it is in use. */

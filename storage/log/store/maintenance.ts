@@ -65,7 +65,9 @@ export class Maintenance {
     const cleaningDeps: CleaningDeps = {
       ...deps,
       checkpoint: checkpoints,
-      logs: () => [...logs.activeLogs()].filter((log) => !mover.isMoving(log)),
+      *logs() {
+        for (const log of logs.activeLogs()) if (!mover.isMoving(log)) yield log
+      },
       // Use the checkpointed high watermark, so that compaction is still valid after a crash.
       watermarkOf: (log) => Math.min(watermarkOf(log) ?? 0, checkpoints.watermarkOf(log)),
       areAllInSync: deps.areAllInSync ?? (() => true),

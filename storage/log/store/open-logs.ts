@@ -2,7 +2,7 @@
 import { assert } from '../../../base/assert.ts'
 import { forEachConcurrently } from '../../../base/concurrency.ts'
 import { StorageError } from '../../../base/errors.ts'
-import { Slices } from '../../../base/slices.ts'
+import { BACKGROUND_SLICE_MS, Slices } from '../../../base/slices.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import type { LogDirectory, StoreContext } from './log-directory.ts'
 import { nameOf } from './log-paths.ts'
@@ -64,6 +64,11 @@ export class OpenLogs {
     return [...this.#logs.values()].sort((a, b) => rank(a) - rank(b))
   }
 
+  /** Skips the logs that are removed during the iteration. */
+  values(): Iterable<OpenLog> {
+    return this.#logs.values()
+  }
+
   *activeLogs(): Generator<PartitionLog> {
     for (const { log, state } of this.#logs.values()) if (state === 'active') yield log
   }
@@ -71,7 +76,7 @@ export class OpenLogs {
   /** Runs `run` on each active log, a few at a time. A StorageError does not stop the others. */
   async maintain(run: (open: OpenLog) => Promise<void>): Promise<void> {
     const { clock, logger } = this.#deps
-    const slices = new Slices(clock)
+    const slices = new Slices(clock, BACKGROUND_SLICE_MS)
     await forEachConcurrently(this.#logs.values(), MAINTENANCE_PARALLEL, async (open) => {
       // Closing the logs saves everything anyway, and with more concurrency.
       if (this.isClosing || open.state === 'retired') return

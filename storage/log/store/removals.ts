@@ -9,6 +9,7 @@
 
 import { parentOf } from '../../../base/directories.ts'
 import { isShortage, StorageError } from '../../../base/errors.ts'
+import { finish } from '../../../base/slices.ts'
 import { Slots } from '../concurrency.ts'
 import { LOG_STARTS, renderOffsets, writeChecked } from '../files/checkpoints.ts'
 import { isForeignEntry, removedStem } from '../files/names.ts'
@@ -115,7 +116,8 @@ export class Removals {
   async #saveLogStart(path: string, name: string, offset: number): Promise<void> {
     const { disk, logger } = this.#deps
     try {
-      await writeChecked(disk, `${path}/${LOG_STARTS}`, renderOffsets(new Map([[name, offset]])))
+      const text = finish(renderOffsets(new Map([[name, offset]])))
+      await writeChecked(disk, `${path}/${LOG_STARTS}`, text)
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
       logger.warn('Failed to save the log start offset of a quarantined log', {
