@@ -1,5 +1,6 @@
 /** The schema registry of one node: the writer, the copy, and the calls between them. */
-import type { Clock, Timer } from '../../base/clock.ts'
+import type { Clock } from '../../base/clock.ts'
+import { Pauses } from '../../base/pauses.ts'
 import { PARTS, type Part } from '../../libraries/schemas/framing.ts'
 import { RegistryError, TIMED_OUT, UNAVAILABLE } from '../../libraries/schemas/rest-types.ts'
 import { STRATEGIES, type Strategy, topicOf } from '../../libraries/schemas/subjects.ts'
@@ -53,7 +54,7 @@ export class SchemaRegistry {
   readonly probe = new RegistryProbe()
   readonly #deps: RegistryDeps
   readonly #copy: RegistryCopy
-  readonly #pauses = new Map<Timer, () => void>()
+  readonly #pauses = new Pauses()
   #phase: 'idle' | 'following' | 'closed' = 'idle'
 
   constructor(deps: RegistryDeps) {
@@ -62,7 +63,7 @@ export class SchemaRegistry {
     this.writer = new RegistryWriter(deps, (state, position) => {
       if (!this.isFollowing) return
       this.#copy.offer(state.toCopy(), position)
-      this.#resume()
+      this.#pauses.wakeAll()
     })
     this.#copy = new RegistryCopy({
       ask: (request) => this.#ask(request),
@@ -107,7 +108,7 @@ export class SchemaRegistry {
 
   close(): void {
     this.#phase = 'closed'
-    this.#resume()
+    this.#pauses.wakeAll()
   }
 
   /** Tries once to bring the copy up to date. Resolves to false if the leader is unreachable. */
@@ -177,21 +178,8 @@ export class SchemaRegistry {
     return this.#phase !== 'closed' && this.clock.monotonicMs() < untilMs
   }
 
-  #resume(): void {
-    for (const resume of this.#pauses.values()) resume()
-  }
-
   async #pause(delayMs: number): Promise<void> {
-    if (this.#phase === 'closed') return
-    await new Promise<void>((resolve) => {
-      const resume = () => {
-        timer.cancel()
-        this.#pauses.delete(timer)
-        resolve()
-      }
-      const timer = this.clock.after(delayMs, resume)
-      this.#pauses.set(timer, resume)
-    })
+    if (this.#phase !== 'closed') await this.#pauses.sleep(this.clock, delayMs)
   }
 }
 

@@ -4,6 +4,7 @@
  */
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
+import { Pauses } from '../../base/pauses.ts'
 import type { Turn } from '../../base/turn.ts'
 import { batchSizeAt, lastOffsetAt, RECORDS_AT } from '../../base/wire/batch/batch-layout.ts'
 import { NONE, UNKNOWN_SERVER_ERROR } from '../../base/wire/errors.ts'
@@ -70,7 +71,7 @@ export class RegistryWriter implements Coordinator {
   readonly topic = REGISTRY_TOPIC
   readonly #deps: WriterDeps
   readonly #onLoaded: OnLoaded
-  readonly #watchers = new Set<() => void>()
+  readonly #watchers = new Pauses()
   #shard: Shard<RegistryState, RegistryRecord> | undefined
   #active: { readonly log: CoordinatorLog; readonly source: string } | undefined
 
@@ -95,7 +96,7 @@ export class RegistryWriter implements Coordinator {
       },
       onDeactivated: () => {
         this.#active = undefined
-        this.#wake()
+        this.#watchers.wakeAll()
       },
     })
     this.#shard.lead(log)
@@ -138,7 +139,7 @@ export class RegistryWriter implements Coordinator {
         isConfirmed: true,
         // A deletion can be larger than a batch, and each part of it leaves a valid state.
         isAtomic: command.type !== 'delete',
-        replicated: () => this.#wake(),
+        replicated: () => this.#watchers.wakeAll(),
       }
     } catch (error) {
       if (!(error instanceof RegistryError)) throw error
@@ -178,18 +179,6 @@ export class RegistryWriter implements Coordinator {
   #watch(from: Position): WriterResponse | Promise<WriterResponse> {
     const { log, source } = this.#active!
     if (from.source !== source || from.offset !== log.logEndOffset) return { type: 'woken' }
-    return new Promise((resolve) => {
-      const wake = () => {
-        timer.cancel()
-        this.#watchers.delete(wake)
-        resolve({ type: 'woken' })
-      }
-      const timer = this.#deps.clock.after(WATCH_MS, wake)
-      this.#watchers.add(wake)
-    })
-  }
-
-  #wake(): void {
-    for (const wake of this.#watchers) wake()
+    return this.#watchers.sleep(this.#deps.clock, WATCH_MS).then(() => ({ type: 'woken' }))
   }
 }

@@ -2,7 +2,8 @@
  * A client's view of the cluster: connections by node, and topic metadata that is refreshed when an
  * error shows that it is stale. If a node fails, another one is tried.
  */
-import type { Clock, Timer } from '../../base/clock.ts'
+import type { Clock } from '../../base/clock.ts'
+import { Pauses } from '../../base/pauses.ts'
 import type { ApiSchema } from '../../base/wire/api-schema.ts'
 import {
   LEADER_NOT_AVAILABLE,
@@ -52,7 +53,7 @@ export class Cluster {
   readonly #asked = new Map<string, Promise<TopicView>>()
   /** The IDs of the pinned topics, by name. */
   readonly #pins = new Map<string, string>()
-  readonly #pauses = new Map<Timer, () => void>()
+  readonly #pauses = new Pauses()
   #controllerId = -1
   #writeFailedMs = Number.NEGATIVE_INFINITY
   #isClosed = false
@@ -385,23 +386,12 @@ export class Cluster {
 
   /** Sleeps for `delayMs`, or until the client is closed. */
   pause(delayMs: number): Promise<void> {
-    if (this.#isClosed) return Promise.resolve()
-    return new Promise((resolve) => {
-      const timer = this.clock.after(delayMs, () => {
-        this.#pauses.delete(timer)
-        resolve()
-      })
-      this.#pauses.set(timer, resolve)
-    })
+    return this.#isClosed ? Promise.resolve() : this.#pauses.sleep(this.clock, delayMs)
   }
 
   async close(): Promise<void> {
     this.#isClosed = true
-    for (const [timer, resolve] of this.#pauses) {
-      timer.cancel()
-      resolve()
-    }
-    this.#pauses.clear()
+    this.#pauses.wakeAll()
     if (this.#ownsNodes) await this.#nodes.close()
   }
 }

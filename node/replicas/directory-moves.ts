@@ -4,9 +4,10 @@
  * that is not catching up keeps its copy and goes to the back of the queue. Moves are kept in
  * memory, so a restart cancels them.
  */
-import type { Clock, Timer } from '../../base/clock.ts'
+import type { Clock } from '../../base/clock.ts'
 import { parentOf } from '../../base/directories.ts'
 import { StorageError } from '../../base/errors.ts'
+import { Pauses } from '../../base/pauses.ts'
 import {
   INVALID_TOPIC_EXCEPTION,
   KAFKA_STORAGE_ERROR,
@@ -66,7 +67,7 @@ export class DirectoryMoves {
   #current: DirectoryMove | undefined
   #switching: DirectoryMove | undefined
   #running: Promise<void> | undefined
-  #sleep: { timer: Timer; wake(): void } | undefined
+  readonly #pauses = new Pauses()
   #isClosed = false
 
   constructor(deps: DirectoryMovesDeps) {
@@ -249,7 +250,7 @@ export class DirectoryMoves {
         await switching
         return 'completed'
       }
-      await this.#pause(POLL_MS)
+      await this.#pauses.sleep(this.#deps.clock, POLL_MS)
       waitedMs += POLL_MS
     }
     return 'cancelled'
@@ -261,24 +262,17 @@ export class DirectoryMoves {
       const bytesPerMs = this.#deps.bytesPerSecond() / 1000
       if (owed <= bytesPerMs) return true
       const stepMs = Math.min(POLL_MS, owed / bytesPerMs)
-      await this.#pause(stepMs)
+      await this.#pauses.sleep(this.#deps.clock, stepMs)
       owed = Math.floor(owed - stepMs * bytesPerMs)
     }
     return false
-  }
-
-  #pause(delayMs: number): Promise<void> {
-    return new Promise((wake) => {
-      this.#sleep = { timer: this.#deps.clock.after(delayMs, wake), wake }
-    })
   }
 
   /** Cancels all moves. A switch that has begun is completed. */
   async close(): Promise<void> {
     this.#isClosed = true
     for (const name of this.#moves.keys()) this.#cancel(name)
-    this.#sleep?.timer.cancel()
-    this.#sleep?.wake()
+    this.#pauses.wakeAll()
     await this.#running
   }
 }

@@ -3,8 +3,8 @@
  * that the follower's log contains all of the leader's, then asks the controller to elect it.
  */
 
-import type { Timer } from '../../base/clock.ts'
 import { forEachConcurrently } from '../../base/concurrency.ts'
+import { Pauses } from '../../base/pauses.ts'
 import {
   ELIGIBLE_LEADERS_NOT_AVAILABLE,
   FENCED_LEADER_EPOCH,
@@ -37,8 +37,7 @@ export class LeaderHandover {
   readonly #deps: LeaderHandoverDeps
   /** Requests of the current event loop turn, by follower ID. */
   #waiting = new Map<number, Waiting[]>()
-  /** Maps each retry timer to the function that resumes the attempt. */
-  readonly #pauses = new Map<Timer, () => void>()
+  readonly #pauses = new Pauses()
   #isClosed = false
 
   constructor(deps: LeaderHandoverDeps) {
@@ -142,28 +141,14 @@ export class LeaderHandover {
         // The controller has rejected the request, so a retry would not help.
         if (error instanceof ForwardFailure) return false
       }
-      await this.#pause()
+      await this.#pauses.sleep(this.#deps.clock, RETRY_BACKOFF_MS)
     }
     return false
   }
 
-  #pause(): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.#deps.clock.after(RETRY_BACKOFF_MS, () => {
-        this.#pauses.delete(timer)
-        resolve()
-      })
-      this.#pauses.set(timer, resolve)
-    })
-  }
-
   close(): void {
     this.#isClosed = true
-    for (const [timer, resolve] of this.#pauses) {
-      timer.cancel()
-      resolve()
-    }
-    this.#pauses.clear()
+    this.#pauses.wakeAll()
   }
 }
 

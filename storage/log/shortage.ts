@@ -8,6 +8,7 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import type { Disk } from '../../base/disk.ts'
 import { isShortage, StorageError, shortageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
+import { Pauses } from '../../base/pauses.ts'
 
 const RETRY_MS = 20
 const RETRY_MAX_MS = 1000
@@ -22,7 +23,7 @@ interface RetryDeps {
 export class ShortageRetries {
   readonly #deps: RetryDeps
   /** Created on first use, because a node may have thousands of idle logs. */
-  #waiters: Set<() => void> | undefined
+  #pauses: Pauses | undefined
   #isStopped = false
 
   constructor(deps: RetryDeps) {
@@ -53,30 +54,17 @@ export class ShortageRetries {
           })
         }
         backoff ??= new Backoff(RETRY_MS, RETRY_MAX_MS)
-        await this.#sleep(backoff.next())
+        this.#pauses ??= new Pauses()
+        await this.#pauses.sleep(this.#deps.clock, backoff.next())
         if (this.#isStopped) throw error
       }
     }
   }
 
-  #sleep(delayMs: number): Promise<void> {
-    this.#waiters ??= new Set()
-    const waiters = this.#waiters
-    return new Promise((resolve) => {
-      const wake = () => {
-        timer.cancel()
-        waiters.delete(wake)
-        resolve()
-      }
-      const timer = this.#deps.clock.after(delayMs, wake)
-      waiters.add(wake)
-    })
-  }
-
   /** Makes waiting steps reject, so that a shortage cannot block a shutdown or a deletion. */
   stop(): void {
     this.#isStopped = true
-    for (const wake of this.#waiters ?? []) wake()
+    this.#pauses?.wakeAll()
   }
 }
 

@@ -4,7 +4,7 @@
  *
  * Every method rejects with ObjectStoreError after a bounded number of attempts.
  */
-import type { Clock, Timer } from '../../base/clock.ts'
+import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import {
   type ByteRange,
@@ -14,6 +14,7 @@ import {
   type ObjectStore,
   ObjectStoreError,
 } from '../../base/object-store.ts'
+import { Pauses } from '../../base/pauses.ts'
 import type { Random } from '../../base/random.ts'
 import { Slices } from '../../base/slices.ts'
 import { decodeDocument, encodeDocument } from './format.ts'
@@ -70,7 +71,7 @@ export class Bucket {
   #documentBytes = 0
   /** Clusters that share a directory must not delete each other's test objects. */
   readonly #testName: string
-  readonly #sleepers = new Map<Timer, () => void>()
+  readonly #pauses = new Pauses()
   /** The bytes that callers have asked for, and those that the rate limit has paid for. */
   readonly #paces = {
     copy: { askedBytes: 0, paidBytes: 0, atMs: 0 },
@@ -259,25 +260,14 @@ export class Bucket {
 
   /** Resolves after `delayMs`, or earlier if the bucket is closed. */
   sleep(delayMs: number): Promise<void> {
-    if (this.#isClosed) return Promise.resolve()
-    return new Promise((resolve) => {
-      const timer = this.#deps.clock.after(delayMs, () => {
-        this.#sleepers.delete(timer)
-        resolve()
-      })
-      this.#sleepers.set(timer, resolve)
-    })
+    return this.#isClosed ? Promise.resolve() : this.#pauses.sleep(this.#deps.clock, delayMs)
   }
 
   close(): void {
     this.#isClosed = true
     this.#deps.store.close()
     this.buffers.clear()
-    for (const [timer, resolve] of this.#sleepers) {
-      timer.cancel()
-      resolve()
-    }
-    this.#sleepers.clear()
+    this.#pauses.wakeAll()
   }
 
   /** `control` makes the same request for another key, to tell whether the whole store fails. */

@@ -7,10 +7,11 @@
  * position, and the first round after a restart continues there.
  */
 
-import type { Clock, Timer } from '../../../base/clock.ts'
+import type { Clock } from '../../../base/clock.ts'
 import type { Disk } from '../../../base/disk.ts'
 import { isShortage, StorageError } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logger.ts'
+import { Pauses } from '../../../base/pauses.ts'
 import { inBackground, walk } from '../../../base/slices.ts'
 import { readOrGarbage } from '../files/unreadable.ts'
 import type { Segment } from '../segment/segment.ts'
@@ -103,8 +104,7 @@ const nameOf = ({ topic, partition }: ScrubbedLog): string => `${topic}-${partit
 export class Scrubber {
   readonly #deps: ScrubbingDeps
   readonly #options: ScrubbingOptions
-  #timer: Timer | undefined
-  #wake: (() => void) | undefined
+  readonly #pauses = new Pauses()
   #round: Promise<void> | undefined
   #endedMs: number
   #isStopped = false
@@ -134,8 +134,7 @@ export class Scrubber {
   /** Stops scrubbing and resolves when no read is in flight. */
   async stop(): Promise<void> {
     this.#isStopped = true
-    this.#timer?.cancel()
-    this.#wake?.()
+    this.#pauses.wakeAll()
     await this.#round
   }
 
@@ -217,10 +216,7 @@ export class Scrubber {
     }
     const bytesPerSecond = this.#bytesPerSecond
     if (bytesPerSecond === 0) return false
-    await new Promise<void>((resolve) => {
-      this.#wake = resolve
-      this.#timer = clock.after((bytes * 1000) / bytesPerSecond, resolve)
-    })
+    await this.#pauses.sleep(clock, (bytes * 1000) / bytesPerSecond)
     return !this.#isStopped
   }
 }

@@ -1,5 +1,6 @@
 /** Runs the asynchronous calls of all tasks, with bounded concurrency, timeouts and retries. */
 import type { Clock, Timer } from '../../../../base/clock.ts'
+import { Pauses } from '../../../../base/pauses.ts'
 import type { RecordHeader } from '../../../../base/wire/batch/records.ts'
 import type { Activity } from '../../../client/keep-alive/activity.ts'
 import type { Log } from '../../../client/observe/log.ts'
@@ -82,7 +83,7 @@ export class Calls {
   readonly #lanes = new Map<CallPolicy, Lanes<Entry>>()
   /** The jobs that are awaiting a promise or a retry. */
   readonly #entries = new Set<Entry>()
-  readonly #pauses = new Map<Timer, () => void>()
+  readonly #pauses = new Pauses()
   #serial = 0
   #isPaused = false
   #busyMs = 0
@@ -195,11 +196,7 @@ export class Calls {
   }
 
   close(): void {
-    for (const [timer, resolve] of this.#pauses) {
-      timer.cancel()
-      resolve()
-    }
-    this.#pauses.clear()
+    this.#pauses.wakeAll()
     this.#watch?.cancel()
     this.#watch = undefined
     for (const { tell } of this.#idle.splice(0)) tell()
@@ -335,14 +332,9 @@ export class Calls {
   }
 
   #pause(delayMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.#deps.clock.after(delayMs, () => {
-        this.#pauses.delete(timer)
-        resolve()
-      })
-      this.#pauses.set(timer, resolve)
-      this.#notifyIdle()
-    })
+    const paused = this.#pauses.sleep(this.#deps.clock, delayMs)
+    this.#notifyIdle()
+    return paused
   }
 
   #notifyIdle(): void {
