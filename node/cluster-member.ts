@@ -4,6 +4,7 @@
  * served and stop after the last one has disconnected.
  */
 
+import { unlessLate } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Vault } from '../base/security/vault.ts'
 import { STALE_FOR_MS, WITHOUT_CONTROLLER_MS } from '../base/timings.ts'
@@ -221,19 +222,11 @@ export class ClusterMember {
     const done = this.session.shutDown(timeoutMs).finally(() => {
       isOver = true
     })
-    while (!isOver && this.hasSuccessor()) await this.#atMost(done, SUCCESSOR_POLL_MS)
+    const { clock } = this.#deps.world
+    while (!isOver && this.hasSuccessor()) await unlessLate(clock, SUCCESSOR_POLL_MS, done)
     if (isOver) return done
     this.session.close()
     return false
-  }
-
-  /** Waits for `work` or the time limit, whichever comes first, and leaves no timer behind. */
-  #atMost(work: Promise<unknown>, limitMs: number): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const timer = this.#deps.world.clock.after(limitMs, resolve)
-      const isOver = work.finally(() => timer.cancel())
-      isOver.then(() => resolve(), reject)
-    })
   }
 
   /** False if the quorum has had no leader for longer than an election takes. */

@@ -168,17 +168,6 @@ function isOutage(error: unknown): error is ClientError | KafkaError {
   return isRetriableCode(error.code)
 }
 
-/** Rejects with ClientError 'timeout' if `response` takes longer than --timeout in total. */
-export async function inTime<T>(cluster: Cluster, response: Promise<T>, what: string): Promise<T> {
-  const { timeoutMs } = cluster.options
-  return new Promise((resolve, reject) => {
-    const timer = cluster.clock.after(timeoutMs, () => {
-      reject(new ClientError('timeout', `${what} did not respond within ${timeoutMs} ms`))
-    })
-    response.then(resolve, reject).finally(() => timer.cancel())
-  })
-}
-
 export function wholeNumber(text: string, name: string): number {
   const value = Number(text)
   if (!Number.isSafeInteger(value) || value < 0 || text.trim() === '') {

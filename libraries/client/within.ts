@@ -1,13 +1,10 @@
 /** Puts a deadline on a wait. */
-import type { Clock, Timer } from '../../base/clock.ts'
+import type { Clock } from '../../base/clock.ts'
+import { unlessLate } from '../../base/clock.ts'
 
 /** Resolves when `work` has resolved or `limitMs` has passed, and rejects if `work` fails first. */
 export async function within(clock: Clock, limitMs: number, work: Promise<unknown>): Promise<void> {
-  let timer: Timer | undefined
-  const limit = new Promise<void>((resolve) => {
-    if (limitMs < Infinity) timer = clock.after(limitMs, resolve)
-  })
-  await Promise.race([work, limit]).finally(() => timer?.cancel())
+  await (limitMs < Infinity ? unlessLate(clock, limitMs, work) : work)
 }
 
 /** Settles like `work`, or rejects with the result of `onLate` once `limitMs` has passed. */

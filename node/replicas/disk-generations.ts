@@ -7,6 +7,7 @@
  */
 
 import type { Clock, Timer } from '../../base/clock.ts'
+import { unlessLate } from '../../base/clock.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import { NONE } from '../../base/wire/errors.ts'
@@ -61,16 +62,9 @@ export class DiskGenerations {
     this.#timer?.cancel()
     await this.#writing
     // Mutation test: stale-disk-generation
-    await Promise.race([this.#increment(), this.#finalTimeout()])
-    this.#timer?.cancel()
+    await unlessLate(this.#deps.clock, FINAL_REPORT_TIMEOUT_MS, this.#increment())
     this.#isClosed = true
     await this.#writing
-  }
-
-  #finalTimeout(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#timer = this.#deps.clock.after(FINAL_REPORT_TIMEOUT_MS, resolve)
-    })
   }
 
   async #increment(): Promise<void> {

@@ -16,12 +16,12 @@ import type {
   TransactionDescription,
 } from '../../../libraries/client/admin/types.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
-import { KafkaError } from '../../../libraries/client/errors.ts'
+import { ClientError, KafkaError } from '../../../libraries/client/errors.ts'
+import { inTime } from '../../../libraries/client/within.ts'
 import { fromEachNode } from '../../client/each-node.ts'
 import {
   durationIn,
   EXIT,
-  inTime,
   type SharedOptions,
   wholeNumber,
   withCluster,
@@ -197,7 +197,9 @@ async function list(cluster: Cluster, open: string | undefined, format: Format):
 async function find(cluster: Cluster, id: string): Promise<TransactionDescription> {
   const found = describeTransaction(remoteRequests(cluster), id)
   try {
-    return await inTime(cluster, found, `the coordinator of ${id}`)
+    const { timeoutMs } = cluster.options
+    const message = `the coordinator of ${id} did not respond within ${timeoutMs} ms`
+    return await inTime(cluster.clock, timeoutMs, found, () => new ClientError('timeout', message))
   } catch (error) {
     if (!(error instanceof KafkaError) || error.code !== TRANSACTIONAL_ID_NOT_FOUND) throw error
     const hint = '`odradek transaction list --hanging` finds transactions without a coordinator'

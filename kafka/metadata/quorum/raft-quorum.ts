@@ -8,6 +8,7 @@
 
 import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
+import { unlessLate } from '../../../base/clock.ts'
 import type { Disk } from '../../../base/disk.ts'
 import { CorruptionError, StorageError, UserError } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logger.ts'
@@ -416,14 +417,7 @@ export class RaftQuorum implements MetadataQuorum {
 
   /** Waits up to STOP_MS for `work` and ignores its outcome. */
   async #atMost(work: Promise<unknown>): Promise<void> {
-    await new Promise<void>((resolve) => {
-      const timer = this.#options.clock.after(STOP_MS, resolve)
-      const done = () => {
-        timer.cancel()
-        resolve()
-      }
-      work.then(done, done)
-    })
+    await unlessLate(this.#options.clock, STOP_MS, Promise.allSettled([work]))
   }
 
   propose(records: readonly MetadataRecord[]): Promise<number> {
