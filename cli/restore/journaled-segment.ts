@@ -4,6 +4,7 @@
  */
 import type { Disk, DiskFile } from '../../base/disk.ts'
 import { UserError } from '../../base/errors.ts'
+import { countUpTo } from '../../base/sorted.ts'
 import type { Entry } from '../../storage/log/journal/frames.ts'
 import { LOG_SUFFIX, segmentName } from '../../storage/log/segment/segment.ts'
 
@@ -54,23 +55,13 @@ export class JournaledSegment {
     const count = Math.max(0, Math.min(length, this.#sizeBytes - position))
     const stored = this.#file?.read(target, targetStart, count, position) ?? 0
     target.fill(0, targetStart + stored, targetStart + count)
-    for (let at = this.#firstEndingAfter(position); at < this.#entries.length; at++) {
+    for (let at = countUpTo(this.#entries, position, endOf); at < this.#entries.length; at++) {
       const { position: from, bytes } = this.#entries[at]!
       if (from >= position + count) break
       const part = bytes.subarray(Math.max(0, position - from), position + count - from)
       target.set(part, targetStart + Math.max(0, from - position))
     }
     return count
-  }
-
-  #firstEndingAfter(position: number): number {
-    let low = 0
-    for (let high = this.#entries.length; low < high; ) {
-      const middle = (low + high) >>> 1
-      if (endOf(this.#entries[middle]!) > position) high = middle
-      else low = middle + 1
-    }
-    return low
   }
 
   close(): void {

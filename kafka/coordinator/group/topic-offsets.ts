@@ -2,6 +2,7 @@
  * The offsets that one group has committed for one topic. They are rows in one array of numbers,
  * sorted by partition, which takes a fifth of the memory of a map of objects.
  */
+import { countWhile } from '../../../base/sorted.ts'
 
 export interface CommittedOffset {
   readonly offset: number
@@ -106,12 +107,6 @@ export class TopicOffsets {
 
   /** Returns the position of the first row whose partition is not lower. */
   #seek(partition: number): number {
-    let low = 0
-    for (let high = this.size; low < high; ) {
-      const middle = (low + high) >> 1
-      if (this.#rows[middle * ROW_LENGTH]! < partition) low = middle + 1
-      else high = middle
-    }
-    return low * ROW_LENGTH
+    return countWhile(this.size, (row) => this.#rows[row * ROW_LENGTH]! < partition) * ROW_LENGTH
   }
 }

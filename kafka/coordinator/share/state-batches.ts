@@ -5,6 +5,7 @@
  * Invariant: merging never moves an offset backwards in its life cycle. A write that is repeated or
  * arrives late is therefore harmless.
  */
+import { countWhile } from '../../../base/sorted.ts'
 import { array, type Infer, int8, int16, int64, string, struct } from '../../../base/wire/schema.ts'
 
 /** Kafka's codes for the state of a record. ACQUIRED is never stored. */
@@ -70,13 +71,7 @@ export function areOrdered(
 
 /** Returns the index of the first batch that ends at or after `offset`. */
 export function indexOfOffset(batches: readonly StateBatch[], offset: number): number {
-  let low = 0
-  for (let high = batches.length; low < high; ) {
-    const middle = (low + high) >>> 1
-    if (batches[middle]!.lastOffset < offset) low = middle + 1
-    else high = middle
-  }
-  return low
+  return countWhile(batches.length, (at) => batches[at]!.lastOffset < offset)
 }
 
 /**

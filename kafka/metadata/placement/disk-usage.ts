@@ -2,6 +2,7 @@
  * Evens out the bytes on the available nodes by exchanging large replicas for small ones. The
  * numbers of replicas stay as even as they are, both overall and in each topic.
  */
+import { countWhile } from '../../../base/sorted.ts'
 import type { Layout, PartitionLayout, TopicLayout } from './layout.ts'
 import type { Steps } from './spread.ts'
 
@@ -98,12 +99,7 @@ function smallest(
   [leastBytes, mostBytes]: readonly [number, number],
   fits: (partition: PartitionLayout) => boolean,
 ): PartitionLayout | undefined {
-  let low = 0
-  for (let high = sorted.length; low < high; ) {
-    const middle = (low + high) >>> 1
-    if (sorted[middle]!.sizeBytes < leastBytes) low = middle + 1
-    else high = middle
-  }
+  const low = countWhile(sorted.length, (at) => sorted[at]!.sizeBytes < leastBytes)
   const end = Math.min(sorted.length, low + PARTNERS_MAX)
   for (let at = low; at < end && sorted[at]!.sizeBytes <= mostBytes; at++) {
     if (fits(sorted[at]!)) return sorted.splice(at, 1)[0]

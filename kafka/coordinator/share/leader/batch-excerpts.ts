@@ -4,6 +4,7 @@
  * header of its batch, as a compacted batch does, and is not compressed.
  */
 import { CorruptionError } from '../../../../base/errors.ts'
+import { countWhile } from '../../../../base/sorted.ts'
 import {
   ATTRIBUTES_AT,
   attributesAt,
@@ -65,8 +66,8 @@ export class BatchExcerpts {
     const parts = [batch.subarray(0, RECORDS_AT)]
     let count = 0
     for (const { firstOffset, lastOffset } of ranges) {
-      const from = countBelow(deltas, firstOffset - baseOffset)
-      const to = countBelow(deltas, lastOffset + 1 - baseOffset)
+      const from = countWhile(deltas.length, (at) => baseOffset + deltas[at]! < firstOffset)
+      const to = countWhile(deltas.length, (at) => baseOffset + deltas[at]! <= lastOffset)
       parts.push(records.subarray(starts[from], starts[to]))
       count += to - from
     }
@@ -102,14 +103,4 @@ function indexOf(batch: Buffer): RecordIndex | null {
     starts[i + 1] = cursor.end
   }
   return { records, deltas, starts }
-}
-
-function countBelow(sorted: Int32Array, value: number): number {
-  let low = 0
-  for (let high = sorted.length; low < high; ) {
-    const middle = (low + high) >>> 1
-    if (sorted[middle]! < value) low = middle + 1
-    else high = middle
-  }
-  return low
 }

@@ -7,6 +7,7 @@
  */
 import { hash } from 'node:crypto'
 import { assert } from '../../../../base/assert.ts'
+import { countWhile } from '../../../../base/sorted.ts'
 
 export interface IndexedJob {
   readonly offset: number
@@ -141,13 +142,7 @@ export class JobIndex {
   }
 
   #slotFrom(offset: number): number {
-    let low = 0
-    for (let high = this.#used; low < high; ) {
-      const middle = (low + high) >>> 1
-      if (this.#offsets[middle]! < offset) low = middle + 1
-      else high = middle
-    }
-    return low
+    return countWhile(this.#used, (slot) => this.#offsets[slot]! < offset)
   }
 
   /** Returns the cell of the table that has the digest at `source[at]`, or else a free one. */
