@@ -6,6 +6,7 @@
  * every event and note, so it reveals any difference between two runs of the same seed.
  */
 import { assert } from '../assert.ts'
+import { Heap } from '../heap.ts'
 import { hashText } from './random.ts'
 
 /** How many events run before the real event loop gets a turn (test timeouts, rejections). */
@@ -43,7 +44,7 @@ export class Scheduler {
   eventCount = 0
   /** Called when real I/O schedules an event between two runs. */
   onOutsideEvent: (() => void) | undefined
-  #heap: ScheduledEvent[] = []
+  #heap = new Heap(isBefore)
   /** The heap size at which cancelled events are purged. Most timeouts end up cancelled. */
   #heapFull = HEAP_SMALL
   /**
@@ -72,7 +73,10 @@ export class Scheduler {
     assert(Number.isSafeInteger(atUs), 'virtual time is whole microseconds')
     const event = new ScheduledEvent(Math.max(atUs, this.nowUs), this.#sequence++, label, run)
     if (event.atUs === this.nowUs) this.#row.push(event)
-    else this.#push(event)
+    else {
+      if (this.#heap.size >= this.#heapFull) this.#dropCancelled()
+      this.#heap.push(event)
+    }
     if (!this.#isRunning) this.onOutsideEvent?.()
     return event
   }
@@ -163,7 +167,7 @@ export class Scheduler {
   }
 
   #first(): ScheduledEvent | undefined {
-    const soonest = this.#heap[0]
+    const soonest = this.#heap.peek()
     const next = this.#row[this.#rowStart]
     if (next === undefined || soonest === undefined) return next ?? soonest
     return isBefore(soonest, next) ? soonest : next
@@ -171,7 +175,7 @@ export class Scheduler {
 
   #take(first: ScheduledEvent): void {
     if (first !== this.#row[this.#rowStart]) {
-      this.#pop()
+      this.#heap.pop()
       return
     }
     if (++this.#rowStart < ROW_SPENT_MAX) return
@@ -201,50 +205,18 @@ export class Scheduler {
     this.#hashB = (Math.imul(this.#hashB, 0x9e3779b1) + (value ^ (this.#hashA >>> 15))) | 0
   }
 
-  #push(event: ScheduledEvent): void {
-    if (this.#heap.length >= this.#heapFull) this.#dropCancelled()
-    const heap = this.#heap
-    let index = heap.length
-    heap.push(event)
-    while (index > 0) {
-      const parent = (index - 1) >> 1
-      if (isBefore(heap[parent]!, event)) break
-      heap[index] = heap[parent]!
-      index = parent
-    }
-    heap[index] = event
-  }
-
   #dropCancelled(): void {
-    // A sorted array is also a valid heap.
-    this.#heap = this.#heap.filter(({ run }) => run !== undefined).sort(compareEvents)
-    this.#heapFull = Math.max(HEAP_SMALL, 2 * this.#heap.length)
-  }
-
-  #pop(): void {
-    const heap = this.#heap
-    const last = heap.pop()!
-    const { length } = heap
-    if (length === 0) return
-    let index = 0
-    for (;;) {
-      let child = 2 * index + 1
-      if (child >= length) break
-      if (child + 1 < length && isBefore(heap[child + 1]!, heap[child]!)) child++
-      if (isBefore(last, heap[child]!)) break
-      heap[index] = heap[child]!
-      index = child
+    const all = this.#heap
+    this.#heap = new Heap(isBefore)
+    for (let event = all.pop(); event !== undefined; event = all.pop()) {
+      if (event.run !== undefined) this.#heap.push(event)
     }
-    heap[index] = last
+    this.#heapFull = Math.max(HEAP_SMALL, 2 * this.#heap.size)
   }
 }
 
 function isBefore(a: ScheduledEvent, b: ScheduledEvent): boolean {
   return a.atUs < b.atUs || (a.atUs === b.atUs && a.sequence < b.sequence)
-}
-
-function compareEvents(a: ScheduledEvent, b: ScheduledEvent): number {
-  return a.atUs - b.atUs || a.sequence - b.sequence
 }
 
 function hex(value: number): string {
