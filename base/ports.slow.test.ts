@@ -11,7 +11,6 @@ import { realRandom } from './real/random.ts'
 import { SimDisk } from './sim/disk.ts'
 import { SimKvStores } from './sim/kv.ts'
 import { SimLogger } from './sim/logger.ts'
-import { SimMetrics } from './sim/metrics.ts'
 import { SimRandom } from './sim/random.ts'
 import { SimWorld } from './sim/world.ts'
 import { clockSuite } from './testing/clock-suite.ts'
@@ -19,7 +18,6 @@ import { diskSuite } from './testing/disk-suite.ts'
 import { realDriver, simDriver } from './testing/driver.ts'
 import { kvSuite } from './testing/kv-suite.ts'
 import { loggerSuite } from './testing/logger-suite.ts'
-import { metricsSuite } from './testing/metrics-suite.ts'
 import { networkSuite } from './testing/network-suite.ts'
 import { randomSuite } from './testing/random-suite.ts'
 import { rpcSuite } from './testing/rpc-suite.ts'
@@ -98,10 +96,6 @@ loggerSuite('simulated', () => {
       return new Map<string, unknown>([['level', level], ['msg', message], ...shown])
     })
   return { logger, lines }
-})
-metricsSuite('simulated', () => {
-  const metrics = new SimMetrics()
-  return { metrics, scrape: async () => metrics.scrape() }
 })
 
 /** Converts errors to text, because they serialize to empty JSON. */

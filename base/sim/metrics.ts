@@ -22,43 +22,6 @@ export class SimMetrics implements Metrics {
     })
     return sum
   }
-
-  /** Renders all metrics in the Prometheus text format. */
-  scrape(): string {
-    let text = ''
-    for (const { name, type, help, collect } of this.#families.values()) {
-      text += `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n`
-      collect((labels, value) => {
-        text +=
-          value instanceof Histogram ? buckets(name, labels, value) : line(name, labels, value)
-      })
-    }
-    return text
-  }
-}
-
-function buckets(name: string, labels: Labels, histogram: Histogram): string {
-  let count = 0
-  let text = ''
-  histogram.counts.forEach((more, slot) => {
-    count += more
-    const bound = histogram.bounds[slot]
-    text += line(
-      `${name}_bucket`,
-      { ...labels, le: bound === undefined ? '+Inf' : `${bound}` },
-      count,
-    )
-  })
-  return text + line(`${name}_sum`, labels, histogram.sum) + line(`${name}_count`, labels, count)
-}
-
-function line(name: string, labels: Labels, value: number): string {
-  const pairs = Object.entries(labels).map(([label, text]) => `${label}="${escaped(text)}"`)
-  return `${name}${pairs.length > 0 ? `{${pairs.join(',')}}` : ''} ${value}\n`
-}
-
-function escaped(text: string): string {
-  return text.replaceAll('\\', '\\\\').replaceAll('"', '\\"').replaceAll('\n', '\\n')
 }
 
 function total(histogram: Histogram): number {
