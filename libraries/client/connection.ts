@@ -17,6 +17,7 @@ import { REBOOTSTRAP_REQUIRED, UNSUPPORTED_VERSION } from '../../base/wire/error
 import { saslHandshake } from '../../base/wire/messages/17-sasl-handshake.ts'
 import { apiVersions } from '../../base/wire/messages/18-api-versions.ts'
 import { saslAuthenticate } from '../../base/wire/messages/36-sasl-authenticate.ts'
+import { Reader } from '../../base/wire/reader.ts'
 import { requestFrame } from '../../base/wire/request-frame.ts'
 import type { Infer, Struct, Written } from '../../base/wire/schema.ts'
 import { Writer } from '../../base/wire/writer.ts'
@@ -213,8 +214,9 @@ export class BrokerConnection implements ConnectionHandler {
     version: number = this.version(api as unknown as ApiSchema<Struct, Struct>),
   ): Promise<Infer<S>> {
     const answer = await this.#exchange(api, version, body, timeoutMs)
-    const headerBytes = api.responseHeaderVersion(version) === 1 ? skipTags(answer, 4) : 4
-    const decoded = api.responseCodec(version).decode(answer, headerBytes)
+    const header = new Reader(answer, 4, answer.length)
+    if (api.responseHeaderVersion(version) === 1) header.skipTags()
+    const decoded = api.responseCodec(version).decode(answer, header.position)
     const { throttleTimeMs = 0 } = decoded as { throttleTimeMs?: number }
     if (throttleTimeMs > 0) this.#muteFor(throttleTimeMs)
     this.#observe?.(api.key, version, body, decoded)
@@ -492,23 +494,4 @@ export async function tokenOf(login: BearerLogin): Promise<string> {
     const code = error.isRetriable ? 'unreachable' : 'denied'
     throw new ClientError(code, error.message, { cause: error })
   }
-}
-
-/** Returns the position after the tagged fields that start at `position`. */
-function skipTags(frame: Buffer, position: number): number {
-  let at = position
-  const uvarint = () => {
-    let value = 0
-    for (let shift = 0; shift < 35; shift += 7) {
-      const byte = frame.readUInt8(at++)
-      value += (byte & 0x7f) * 2 ** shift
-      if (byte < 0x80) return value
-    }
-    throw new ClientError('malformed', 'unterminated varint in a response header')
-  }
-  for (let left = uvarint(); left > 0; left--) {
-    uvarint()
-    at += uvarint()
-  }
-  return at
 }

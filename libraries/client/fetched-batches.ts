@@ -26,8 +26,10 @@ import {
 import { RecordCursor } from '../../base/wire/batch/record-cursor.ts'
 import {
   decodeBatches,
+  headersOf,
   type LogRecord,
   recordBytes,
+  sliceOf,
   verifyBatch,
 } from '../../base/wire/batch/records.ts'
 import { AbortedBatches, type AbortedTransaction } from './aborted-batches.ts'
@@ -53,8 +55,6 @@ export interface FetchedBatches {
 export interface Budget {
   leftBytes: number
 }
-
-const NO_HEADERS: LogRecord['headers'] = []
 export const RECORDS_BYTES_MAX = 256 * 1024 * 1024
 /** Roughly what a decoded record occupies on the heap, apart from its contents. */
 const RECORD_OBJECT_BYTES = 200
@@ -251,30 +251,16 @@ export class BatchReader {
 
   /** Decodes the current record's headers. */
   headers(): LogRecord['headers'] {
-    const cursor = this.#cursor
-    if (cursor.headerCount === 0) return NO_HEADERS
-    cursor.firstHeader()
-    const headers = []
-    for (let left = cursor.headerCount; left > 0; left--) {
-      cursor.nextHeader()
-      const { headerKeyStart: at, headerKeyLength } = cursor
-      const key = this.bytes.toString('utf8', at, at + headerKeyLength)
-      headers.push({ key, value: this.#slice(cursor.headerValueStart, cursor.headerValueLength) })
-    }
-    return headers
+    return headersOf(this.bytes, this.#cursor)
   }
 
   /** Decodes the current record in full. */
   record(): ConsumedRecord {
     const { topic, partition } = this.#batches
     const { offset, timestampMs } = this
-    const key = this.#slice(this.keyStart, this.keyLength)
-    const value = this.#slice(this.valueStart, this.valueLength)
+    const key = sliceOf(this.bytes, this.keyStart, this.keyLength)
+    const value = sliceOf(this.bytes, this.valueStart, this.valueLength)
     return { topic, partition, offset, timestampMs, key, value, headers: this.headers() }
-  }
-
-  #slice(start: number, length: number): Buffer | null {
-    return length === -1 ? null : this.bytes.subarray(start, start + length)
   }
 
   #nextBatch(): boolean {

@@ -359,14 +359,16 @@ function appendRecords(
       timestampMs: hasAppendTime ? appendTime : baseTimestamp + cursor.timestampDelta,
       key: sliceOf(bytes, cursor.keyStart, cursor.keyLength),
       value: sliceOf(bytes, cursor.valueStart, cursor.valueLength),
-      headers: cursor.headerCount === 0 ? NO_HEADERS : headersOf(bytes, cursor),
+      headers: headersOf(bytes, cursor),
     })
   }
   if (!cursor.isAtEnd()) throw corrupt(position, 'there are more records than declared')
   return bytes.length
 }
 
-function headersOf(bytes: Buffer, cursor: RecordCursor): RecordHeader[] {
+/** Decodes the headers of the record at `cursor`, which iterates over `bytes`. */
+export function headersOf(bytes: Buffer, cursor: RecordCursor): readonly RecordHeader[] {
+  if (cursor.headerCount === 0) return NO_HEADERS
   const headers: RecordHeader[] = []
   cursor.firstHeader()
   for (let left = cursor.headerCount; left > 0; left--) {
@@ -381,7 +383,7 @@ function headersOf(bytes: Buffer, cursor: RecordCursor): RecordHeader[] {
   return headers
 }
 
-function sliceOf(bytes: Buffer, start: number, length: number): Buffer | null {
+export function sliceOf(bytes: Buffer, start: number, length: number): Buffer | null {
   return length < 0 ? null : bytes.subarray(start, start + length)
 }
 
