@@ -35,6 +35,7 @@ import { constants } from 'node:os'
 import type { DiskLock } from '../disk.ts'
 import { isError } from '../errors.ts'
 import { addClaim, claimsOn } from './lock-claims.ts'
+import { systemText } from './system-text.ts'
 
 const CORRUPT = 'damaged'
 /** How often the holder of a claim tries to write the lock. */
@@ -303,15 +304,8 @@ function startByProc(pid: number): string {
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
     // A zombie is dead but has not been reaped, which is common in containers.
     if (fields[0] === 'Z' || fields[0] === 'X') return ''
-    return `${bootId()}/${fields[19]}`
-  } catch {
-    return ''
-  }
-}
-
-function bootId(): string {
-  try {
-    return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()
+    const bootId = systemText('/proc/sys/kernel/random/boot_id')?.trim() ?? ''
+    return `${bootId}/${fields[19]}`
   } catch {
     return ''
   }

@@ -8,10 +8,10 @@
  * back. Until either responds, the last known addresses are used.
  */
 import dns, { type LookupAddress } from 'node:dns'
-import { readFileSync } from 'node:fs'
 import { isIP, type LookupFunction } from 'node:net'
 import type { Clock } from '../clock.ts'
 import { realClock } from './clock.ts'
+import { systemText } from './system-text.ts'
 
 export type { LookupAddress } from 'node:dns'
 
@@ -221,13 +221,7 @@ function askServer(name: string): Promise<LookupAddress[]> {
 /**
  * Reads resolv.conf, or returns ''. Synchronous, because lookups may be blocking the thread pool.
  */
-function systemConfiguration(): string {
-  try {
-    return readFileSync('/etc/resolv.conf', 'utf8')
-  } catch {
-    return ''
-  }
-}
+const systemConfiguration = () => systemText('/etc/resolv.conf') ?? ''
 
 const nameServer = new SearchingDirectory(askServer, systemConfiguration)
 

@@ -1,11 +1,11 @@
 /** Runs work on worker threads, which start on demand and end when they are idle. */
-import { readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { dirname } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import { messageOf } from '../errors.ts'
 import type { Logger } from '../logger.ts'
 import type { Work, Workers } from '../workers.ts'
+import { systemText } from './system-text.ts'
 
 interface Job {
   readonly source: Buffer
@@ -187,10 +187,4 @@ export function cpuQuota(read: (path: string) => string): number {
   return Math.min(...cores.filter((count) => count > 0))
 }
 
-function textOf(path: string): string {
-  try {
-    return readFileSync(path, 'latin1')
-  } catch {
-    return ''
-  }
-}
+const textOf = (path: string) => systemText(path) ?? ''

@@ -6,10 +6,10 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { systemText } from '../../base/real/system-text.ts'
 import { PROGRAM } from '../../base/testing/program.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
-import { systemText } from '../commands/support/doctor-checks.ts'
 import { freeDevPort } from './testing/free-port.ts'
 
 const ODRADEK = [process.execPath, PROGRAM]

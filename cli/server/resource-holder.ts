@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { TakenPortError } from '../../base/address.ts'
 import { LockedDirectoryError, UserError } from '../../base/errors.ts'
 import { holderOf } from '../../base/real/lock.ts'
-import { systemText } from '../commands/support/doctor-checks.ts'
+import { systemText } from '../../base/real/system-text.ts'
 
 const LISTENING = '0A'
 

@@ -2,7 +2,7 @@
  * The checks of `odradek doctor`. Each finding is one sentence, and a problem includes its remedy.
  * The checks have no side effects: a port that is tested is released immediately.
  */
-import { accessSync, constants, existsSync, readFileSync, statfsSync } from 'node:fs'
+import { accessSync, constants, existsSync, statfsSync } from 'node:fs'
 import { connect, createServer, isIP } from 'node:net'
 import { dirname, resolve } from 'node:path'
 import { spaceOf } from '../../../base/real/disk-space.ts'
@@ -201,13 +201,4 @@ function connectError({ host, port }: Address, timeoutMs: number): Promise<strin
     socket.once('connect', () => end(undefined))
     socket.once('error', (error: NodeJS.ErrnoException) => end(error.code ?? error.message))
   })
-}
-
-/** Returns the contents of a system file, or undefined if it cannot be read. */
-export function systemText(path: string): string | undefined {
-  try {
-    return readFileSync(path, 'utf8')
-  } catch {
-    return undefined
-  }
 }

@@ -13,6 +13,7 @@ import { realClock } from '../../../base/real/clock.ts'
 import { RealDisk } from '../../../base/real/disk.ts'
 import { openObjectStore } from '../../../base/real/object-stores.ts'
 import { realRandom } from '../../../base/real/random.ts'
+import { systemText } from '../../../base/real/system-text.ts'
 import { storeConfigOf } from '../../../kafka/config/object-store.ts'
 import type { Settings } from '../../../kafka/config/settings.ts'
 import { rejectForeignDirectories } from '../../../kafka/metadata/identity/foreign-directories.ts'
@@ -52,7 +53,6 @@ import {
   isLoopback,
   openFilesFinding,
   portFinding,
-  systemText,
   versionFinding,
 } from './doctor-checks.ts'
 import { diagnosisFindings } from './doctor-diagnosis.ts'
