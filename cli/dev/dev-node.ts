@@ -2,7 +2,7 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
-import { connect, createServer, isIP } from 'node:net'
+import { isIP } from 'node:net'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { hostPort } from '../../base/address.ts'
@@ -10,6 +10,7 @@ import { UserError } from '../../base/errors.ts'
 import { commandOf } from '../../base/shell-command.ts'
 import type { Fault } from '../../http/dev-faults.ts'
 import { PROGRAM } from '../../node/version.ts'
+import { bindError, connectError } from '../client/ports.ts'
 import { printStatus } from '../output.ts'
 import {
   type FaultRequest,
@@ -114,7 +115,8 @@ export async function withExternalListener(
     const expected = 'the name or IP address by which clients reach this machine, without a port'
     throw new UserError(`--advertised-host must be ${expected}, not '${host}'`, 2)
   }
-  const isOwn = isIP(host) !== 0 && (await canBind(host))
+  // `os.networkInterfaces()` would omit a bridge to which no container is attached yet.
+  const isOwn = isIP(host) !== 0 && (await bindError({ host, port: 0 })) === undefined
   return plans.map((plan) => {
     const port = plan.httpPort - HTTP_PORT_OFFSET + EXTERNAL_PORT_OFFSET
     const advertised = hostPort({ host, port })
@@ -135,23 +137,8 @@ export async function withRegistry(plans: readonly DevPlan[]): Promise<DevPlan[]
   return Promise.all(plans.map(add))
 }
 
-/** `os.networkInterfaces()` would omit a bridge to which no container is attached yet. */
-function canBind(host: string): Promise<boolean> {
-  return new Promise((resolve) => {
-    const server = createServer().once('error', () => resolve(false))
-    server.listen(0, host, () => server.close(() => resolve(true)))
-  })
-}
-
-function isTaken(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = connect(port, HOST)
-    socket.once('error', () => resolve(false))
-    socket.once('connect', () => {
-      socket.destroy()
-      resolve(true)
-    })
-  })
+async function isTaken(port: number): Promise<boolean> {
+  return (await connectError({ host: HOST, port })) === undefined
 }
 
 /** Returns the names of the settings that `odradek dev` does not leave to the user. */

@@ -2,7 +2,6 @@
  * Looks for a metadata quorum that still works. Forcing a new one beside it would split the cluster
  * in two, and one of them would later lose everything that it had acknowledged.
  */
-import { connect } from 'node:net'
 import { hostPort } from '../../../base/address.ts'
 import { UserError } from '../../../base/errors.ts'
 import { SILENT } from '../../../base/logger.ts'
@@ -19,6 +18,7 @@ import { ProtocolError, statusRequest, statusResponse } from '../../../proto/cod
 import type { StatusResponse } from '../../../proto/generated/messages.ts'
 import { CLUSTER_STATUS } from '../../../proto/methods.ts'
 import { accessOf } from '../../client/client-properties.ts'
+import { connectError } from '../../client/ports.ts'
 import { transportsOf } from '../../server/transports.ts'
 
 const TIMEOUT_MS = 3000
@@ -79,24 +79,14 @@ async function statusesOf(node: StoppedNode): Promise<Map<number, StatusResponse
   if (addresses.length === 0) return statuses
   const { rpc } = transportsOf(settings, SILENT)
   const ask = async ([id, address]: [number, PeerAddress]) => {
-    const status = (await isListening(address)) ? await statusAt(rpc, address, node) : undefined
+    // A gRPC channel cannot abandon a connection attempt, which would keep the command running.
+    if ((await connectError(address, TIMEOUT_MS)) !== undefined) return
+    const status = await statusAt(rpc, address, node)
     if (status?.hello?.nodeId === id && status.hello.clusterId === node.clusterId)
       statuses.set(id, status)
   }
   await Promise.all(addresses.map(ask))
   return statuses
-}
-
-/** A gRPC channel cannot abandon a connection attempt, which would keep the command running. */
-function isListening({ host, port }: PeerAddress): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = connect({ host, port, timeout: TIMEOUT_MS })
-    const end = (isConnected: boolean) => () => {
-      socket.destroy()
-      resolve(isConnected)
-    }
-    socket.once('connect', end(true)).once('timeout', end(false)).once('error', end(false))
-  })
 }
 
 async function statusAt(rpc: Rpc, address: PeerAddress, node: StoppedNode) {

@@ -3,9 +3,11 @@
  * The checks have no side effects: a port that is tested is released immediately.
  */
 import { accessSync, constants, existsSync, statfsSync } from 'node:fs'
-import { connect, createServer, isIP } from 'node:net'
+import { isIP } from 'node:net'
 import { dirname, resolve } from 'node:path'
+import type { Address } from '../../../base/address.ts'
 import { spaceOf } from '../../../base/real/disk-space.ts'
+import { bindError, connectError } from '../../client/ports.ts'
 
 export type Verdict = 'ok' | 'warn' | 'fail'
 
@@ -14,11 +16,6 @@ export interface Finding {
   readonly verdict: Verdict
   /** The message, as one sentence. */
   readonly says: string
-}
-
-export interface Address {
-  readonly host: string
-  readonly port: number
 }
 
 const FILES_NEEDED = 10_000
@@ -138,14 +135,6 @@ export async function portFinding(
   }
 }
 
-function bindError({ host, port }: Address): Promise<string | undefined> {
-  return new Promise((resolve) => {
-    const server = createServer()
-    server.once('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message))
-    server.listen({ host, port, exclusive: true }, () => server.close(() => resolve(undefined)))
-  })
-}
-
 export interface Advertised extends Address {
   readonly nodeId: number
 }
@@ -187,18 +176,4 @@ const REASONS: Readonly<Record<string, string>> = {
 
 export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || (isIP(host) === 4 && host.startsWith('127.'))
-}
-
-/** Tries to connect. Returns the error code, or undefined on success. */
-function connectError({ host, port }: Address, timeoutMs: number): Promise<string | undefined> {
-  return new Promise((resolve) => {
-    const socket = connect({ host, port })
-    const end = (code: string | undefined) => {
-      socket.destroy()
-      resolve(code)
-    }
-    socket.setTimeout(timeoutMs, () => end('ETIMEDOUT'))
-    socket.once('connect', () => end(undefined))
-    socket.once('error', (error: NodeJS.ErrnoException) => end(error.code ?? error.message))
-  })
 }
