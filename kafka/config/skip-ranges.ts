@@ -2,6 +2,7 @@
  * The topic setting that lists corrupt offset ranges to skip when no replica has an intact copy.
  */
 
+import { groupBy } from '../../base/group-by.ts'
 import type { CorruptRange } from '../../storage/log/segment/corrupt-ranges.ts'
 import type { Validator } from './definition.ts'
 
@@ -16,15 +17,8 @@ export function parseSkipRange(text: string): (CorruptRange & { partition: numbe
 }
 
 export function rangesByPartition(texts: readonly string[]): Map<number, CorruptRange[]> {
-  const ranges = new Map<number, CorruptRange[]>()
-  for (const text of texts) {
-    const range = parseSkipRange(text)
-    if (range === undefined) continue
-    const known = ranges.get(range.partition)
-    if (known === undefined) ranges.set(range.partition, [range])
-    else known.push(range)
-  }
-  return ranges
+  const ranges = texts.flatMap((text) => parseSkipRange(text) ?? [])
+  return groupBy(ranges, ({ partition }) => partition)
 }
 
 export const skipRanges: Validator = {

@@ -2,6 +2,7 @@
  * Evens out the bytes on the available nodes by exchanging large replicas for small ones. The
  * numbers of replicas stay as even as they are, both overall and in each topic.
  */
+import { groupBy } from '../../../base/group-by.ts'
 import { countWhile } from '../../../base/sorted.ts'
 import type { Layout, PartitionLayout, TopicLayout } from './layout.ts'
 import type { Steps } from './spread.ts'
@@ -64,10 +65,7 @@ function* exchange(
     topic.replicas[source]! > topic.replicas[target]!
   const returnable = incoming.filter((one) => canMove(one, to, from))
   const spare = returnable.filter((one) => isSpare(one, to, from))
-  const byTopic = new Map<TopicLayout, PartitionLayout[]>()
-  for (const one of returnable) {
-    if (byTopic.get(one.topic)?.push(one) === undefined) byTopic.set(one.topic, [one])
-  }
+  const byTopic = groupBy(returnable, ({ topic }) => topic)
   let hasMoved = false
   for (let at = outgoing.length - 1; at >= 0; at--) {
     if (at % 100 === 0) yield

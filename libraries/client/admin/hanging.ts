@@ -4,6 +4,7 @@
  * lost. It holds back the last stable offset forever.
  */
 
+import { groupBy } from '../../../base/group-by.ts'
 import { partitionOf } from '../../../base/wire/coordinator-partition.ts'
 import {
   LEADER_NOT_AVAILABLE,
@@ -105,13 +106,8 @@ export async function findHanging(
   const leaders = await requests.retried(() => leadersOf(requests, filter))
   const orphans = await findOrphans<OpenTransaction>({
     async open(among) {
-      const byLeader = new Map<number, TopicPartition[]>()
-      for (const place of among === undefined
-        ? leaders
-        : leaders.filter((one) => isAmong(among, one))) {
-        if (!byLeader.has(place.leaderId)) byLeader.set(place.leaderId, [])
-        byLeader.get(place.leaderId)!.push(place)
-      }
+      const places = among === undefined ? leaders : leaders.filter((one) => isAmong(among, one))
+      const byLeader = groupBy(places, ({ leaderId }) => leaderId)
       const lists = [...byLeader].map(([nodeId, led]) =>
         openAt(requests, nodeId, led, onUnchecked).catch((error) => {
           if (!requests.isTemporary(error)) throw error

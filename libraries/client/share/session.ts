@@ -4,6 +4,7 @@
  * records, whereas Odradek keeps the locks for a renewal, also on the partition's next leader.
  */
 
+import { groupBy } from '../../../base/group-by.ts'
 import {
   COORDINATOR_LOAD_IN_PROGRESS,
   COORDINATOR_NOT_AVAILABLE,
@@ -424,10 +425,6 @@ function acknowledged({ partition, sent }: Partition) {
 }
 
 function byTopic<T>(partitions: readonly Partition[], entryOf: (partition: Partition) => T) {
-  const topics = new Map<string, T[]>()
-  for (const partition of partitions) {
-    if (!topics.has(partition.topicId)) topics.set(partition.topicId, [])
-    topics.get(partition.topicId)!.push(entryOf(partition))
-  }
-  return [...topics].map(([topicId, entries]) => ({ topicId, partitions: entries }))
+  const topics = groupBy(partitions, ({ topicId }) => topicId)
+  return [...topics].map(([topicId, own]) => ({ topicId, partitions: own.map(entryOf) }))
 }

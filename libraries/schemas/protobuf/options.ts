@@ -1,15 +1,8 @@
 /** Converts between the options in a `.proto` file and the option messages of a descriptor. */
+import { groupBy } from '../../../base/group-by.ts'
 import { ByteWriter, shortestFloat } from '../bytes.ts'
 import { InvalidValueError } from '../schema.ts'
-import {
-  DEPTH_MAX,
-  fieldOf,
-  scalarOf,
-  valuesIn,
-  type WireField,
-  wireFieldsOf,
-  wireTypeOf,
-} from './decode.ts'
+import { DEPTH_MAX, fieldOf, scalarOf, valuesIn, wireFieldsOf, wireTypeOf } from './decode.ts'
 import { writeScalar, writeSized } from './encode.ts'
 import { type Extension, lookUp, type Symbols } from './link.ts'
 import {
@@ -119,10 +112,8 @@ export function decodeOptions(
 ): Option[] {
   const decode = (message: Message, contents: Buffer, depth: number): Option[] => {
     if (depth > DEPTH_MAX) throw new Error(`an option has more than ${DEPTH_MAX} levels`)
-    const byNumber = new Map<number, WireField[]>()
-    for (const wire of wireFieldsOf(contents).sort((a, b) => a.number - b.number)) {
-      if (byNumber.get(wire.number)?.push(wire) === undefined) byNumber.set(wire.number, [wire])
-    }
+    const sorted = wireFieldsOf(contents).sort((a, b) => a.number - b.number)
+    const byNumber = groupBy(sorted, ({ number }) => number)
     return [...byNumber].flatMap(([number, wires]) => {
       const own = fieldOf(message, number)
       const extension = own
