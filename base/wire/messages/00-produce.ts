@@ -15,6 +15,7 @@ import {
   uuid,
   type Written,
 } from '../schema.ts'
+import { nodeEndpoint } from './shared-fields.ts'
 
 const request = struct({
   transactionalId: nullableString({ default: null }),
@@ -58,15 +59,7 @@ const response = struct({
     }),
   }),
   throttleTimeMs: int32({ default: 0, ignorable: true }),
-  nodeEndpoints: array(
-    {
-      nodeId: int32(),
-      host: string(),
-      port: int32(),
-      rack: nullableString({ default: null }),
-    },
-    { since: 10, tag: 0 },
-  ),
+  nodeEndpoints: array(nodeEndpoint, { since: 10, tag: 0 }),
 })
 
 export type ProduceResponse = Written<typeof response>

@@ -20,6 +20,7 @@ import {
   uuid,
   type Written,
 } from '../schema.ts'
+import { nodeEndpoint } from './shared-fields.ts'
 
 const request = struct({
   clusterId: nullableString({ since: 12, tag: 0, default: null, ignorable: true }),
@@ -113,15 +114,7 @@ const response = struct({
       records: records({ nullable: true }),
     }),
   }),
-  nodeEndpoints: array(
-    {
-      nodeId: int32(),
-      host: string(),
-      port: int32(),
-      rack: nullableString({ default: null }),
-    },
-    { since: 16, tag: 0 },
-  ),
+  nodeEndpoints: array(nodeEndpoint, { since: 16, tag: 0 }),
 })
 
 export type FetchRequest = Infer<typeof request>

@@ -12,11 +12,11 @@ import {
   int64,
   nullableString,
   records,
-  string,
   struct,
   uuid,
   type Written,
 } from '../schema.ts'
+import { acknowledgementBatch, nodeEndpoint } from './shared-fields.ts'
 
 const request = struct({
   groupId: nullableString({ default: null }),
@@ -33,19 +33,7 @@ const request = struct({
     topicId: uuid(),
     partitions: array({
       partitionIndex: int32(),
-      acknowledgementBatches: array({
-        firstOffset: int64(),
-        lastOffset: int64(),
-        acknowledgeTypes: array(int8()),
-        /** Odradek's own: the wait after a release, instead of the group's backoff. */
-        releaseDelayMs: int32({ tag: 10_000, default: -1 }),
-        /** Odradek's own: a release after which the delivery does not count. */
-        isPostponed: bool({ tag: 10_001, default: false }),
-        /** Odradek's own: a release of those records in the range that the member holds, if any. */
-        isDisowned: bool({ tag: 10_002, default: false }),
-        /** Odradek's own: accepts failed records whose dead letters the member has written. */
-        isFailed: bool({ tag: 10_003, default: false }),
-      }),
+      acknowledgementBatches: array(acknowledgementBatch),
     }),
   }),
   forgottenTopicsData: array({
@@ -83,12 +71,7 @@ const response = struct({
       }),
     }),
   }),
-  nodeEndpoints: array({
-    nodeId: int32(),
-    host: string(),
-    port: int32(),
-    rack: nullableString({ default: null }),
-  }),
+  nodeEndpoints: array(nodeEndpoint),
   /** Odradek's own: confirms `keepsLocks`, and that the broker knows all the other tags. */
   keepsLocks: bool({ tag: 10_000, default: false }),
 })

@@ -1,6 +1,7 @@
 /** Validates the acknowledgements of a request, and converts them to ranges of one type each. */
 
 import { INVALID_REQUEST } from '../../../../base/wire/errors.ts'
+import type { AcknowledgementBatch } from '../../../../base/wire/messages/shared-fields.ts'
 import type { Failure } from '../../../api/spec.ts'
 import { areOrdered, sizeOf } from '../state-batches.ts'
 
@@ -19,18 +20,6 @@ export interface Acknowledgement {
   readonly isDisowned?: boolean
   /** For an accept, whether the records have failed. The metrics then count them as rejected. */
   readonly isFailed?: boolean
-}
-
-export interface AcknowledgementBatch {
-  readonly firstOffset: number
-  readonly lastOffset: number
-  /** One type for the whole batch, or one for each offset. */
-  readonly acknowledgeTypes: readonly number[]
-  /** -1 if the group's backoff applies. */
-  readonly releaseDelayMs: number
-  readonly isPostponed: boolean
-  readonly isDisowned: boolean
-  readonly isFailed: boolean
 }
 
 /** `allowsRenewal` is the request's `isRenewAck` (KIP-1222). */
