@@ -105,3 +105,9 @@ export function writeUuid(target: Buffer, uuid: string, at: number): void {
   }
   bytes.copy(target, at)
 }
+
+/** Returns a Buffer that shares its memory with `bytes`. */
+export function asBuffer(bytes: Uint8Array): Buffer {
+  if (Buffer.isBuffer(bytes)) return bytes
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+}

@@ -5,6 +5,7 @@
  * client that ends cleanly therefore sends the reserved END_MARKER first, and an end without
  * that message is treated as a lost connection.
  */
+import { asBuffer } from '../base/bytes.ts'
 import type { Clock } from '../base/clock.ts'
 import { trackAllocation } from '../base/real/young.ts'
 import { RpcError, type RpcIdentity, type RpcStream, type RpcStreamHandler } from '../base/rpc.ts'
@@ -130,8 +131,4 @@ export class GrpcStream implements RpcStream {
     this.#needsDrain = false
     this.#handler.onDrain()
   }
-}
-
-export function asBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }

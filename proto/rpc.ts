@@ -10,6 +10,7 @@ import type { Http2Server } from 'node:http2'
 import * as grpc from '@grpc/grpc-js'
 import { type Address, hostPort } from '../base/address.ts'
 import { assert } from '../base/assert.ts'
+import { asBuffer } from '../base/bytes.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import { type Logger, SILENT } from '../base/logger.ts'
 import {
@@ -38,7 +39,7 @@ import {
 } from './authentication.ts'
 import { BulkClient, BulkServer, PREFACE_START } from './bulk-sockets.ts'
 import { identityIn, type NodeCertificates, rejectionReason } from './certificates.ts'
-import { asBuffer, GrpcStream } from './grpc-stream.ts'
+import { GrpcStream } from './grpc-stream.ts'
 import { LinkCertificates, type TlsVersions } from './link-certificates.ts'
 import {
   ClusterListener,

@@ -7,6 +7,7 @@ import { mkdir, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Level } from 'level'
+import { asBuffer } from '../bytes.ts'
 import { crc32c } from '../crc32c.ts'
 import {
   CorruptionError,
@@ -212,11 +213,6 @@ function bounds({ from, to }: KvRange) {
     ...(from === undefined ? {} : { gte: asBuffer(from) }),
     ...(to === undefined ? {} : { lt: asBuffer(to) }),
   }
-}
-
-function asBuffer(bytes: Uint8Array): Buffer {
-  if (Buffer.isBuffer(bytes)) return bytes
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 
 /** Converts an error from level, based on its code or that of its cause. */

@@ -3,6 +3,7 @@
  * failure may lose the latest unsynced ones. Corruption is either detected by a value's checksum or
  * silent (`lose`). The stores are kept separately from the simulated disk.
  */
+import { textOf } from '../byte-text.ts'
 import { CorruptionError, type StorageCode, StorageError } from '../errors.ts'
 import type { Kv, KvOptions, KvRange, KvStores, KvWrite } from '../kv.ts'
 import type { SimRandom } from './random.ts'
@@ -171,7 +172,7 @@ export class SimKvStores implements KvStores {
 
   /** Makes a value fail its checksum. */
   damage(directory: string, key: Uint8Array): void {
-    const name = nameOf(key)
+    const name = textOf(key)
     const store = this.#stores.get(directory)
     if (store !== undefined) store.isHurt = true
     for (const entries of [store?.entries, store?.durable]) {
@@ -182,7 +183,7 @@ export class SimKvStores implements KvStores {
 
   /** Silently removes one key. */
   remove(directory: string, key: Uint8Array): void {
-    this.#stores.get(directory)?.remove(nameOf(key))
+    this.#stores.get(directory)?.remove(textOf(key))
   }
 
   /** Silently removes a fraction of the keys, as a flipped bit in LevelDB's log does. */
@@ -227,11 +228,11 @@ class SimKv implements Kv {
 
   getSync(key: Uint8Array): Buffer | undefined {
     this.#expect('read', 'kv get')
-    return this.#read(nameOf(key))
+    return this.#read(textOf(key))
   }
 
   getMany(keys: readonly Uint8Array[]): Promise<(Buffer | undefined)[]> {
-    const names = keys.map(nameOf)
+    const names = keys.map(textOf)
     return this.#later('read', 'kv get', () => names.map((name) => this.#read(name)))
   }
 
@@ -317,15 +318,11 @@ function isWithin(key: Buffer, { from, to }: KvRange): boolean {
 
 function applyBatch(entries: Map<string, Entry>, writes: Batch): void {
   for (const write of writes) {
-    const name = nameOf(write.key)
+    const name = textOf(write.key)
     if (write.type === 'delete') entries.delete(name)
     else {
       const [key, value] = [Buffer.from(write.key), Buffer.from(write.value)]
       entries.set(name, { key, value, isCorrupt: false })
     }
   }
-}
-
-function nameOf(key: Uint8Array): string {
-  return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString('latin1')
 }

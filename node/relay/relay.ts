@@ -5,6 +5,7 @@
  */
 
 import { assert } from '../../base/assert.ts'
+import { asBuffer } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
 import { unlessLate } from '../../base/clock.ts'
 import { RpcError, type RpcPeer } from '../../base/rpc.ts'
@@ -81,6 +82,3 @@ export class Relay {
     return service(user, body)
   }
 }
-
-const asBuffer = (bytes: Uint8Array): Buffer =>
-  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)

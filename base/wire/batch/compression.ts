@@ -6,6 +6,7 @@
  */
 import * as zlib from 'node:zlib'
 import { assert } from '../../assert.ts'
+import { asBuffer } from '../../bytes.ts'
 import { ownRequire } from '../../real/modules.ts'
 import { DecompressionError } from './decompression-error.ts'
 import { isKeptZstdOutput } from './libzstd.ts'
@@ -162,10 +163,6 @@ export function isReusedOutput(output: Buffer): boolean {
  */
 export function isReadableByAll(codec: Codec, bytes: Uint8Array): boolean {
   return codec !== 'lz4' || isPlainLz4(asBuffer(bytes))
-}
-
-function asBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 
 function tooLarge(codec: Codec, limitBytes: number): DecompressionError {
