@@ -1,5 +1,5 @@
 /** Writes JSON log lines to stderr. This is the only module that imports pino. */
-import { pino, stdSerializers, stdTimeFunctions } from 'pino'
+import { type Logger as Pino, pino, stdSerializers, stdTimeFunctions } from 'pino'
 import type { LogFields, Logger } from '../logger.ts'
 import { standardLogOutput } from './log-output.ts'
 
@@ -11,22 +11,13 @@ export interface RealLoggerOptions {
   readonly destination?: { write(line: string): void }
 }
 
-interface PinoLike {
-  debug(fields: LogFields, message: string): void
-  info(fields: LogFields, message: string): void
-  warn(fields: LogFields, message: string): void
-  error(fields: LogFields, message: string): void
-  child(fields: LogFields, options?: { readonly level: LogLevel }): PinoLike
-  readonly level: string
-}
-
 const NO_FIELDS: LogFields = {}
 
 class RealLogger implements Logger {
-  readonly #pino: PinoLike
-  #audit: PinoLike | undefined
+  readonly #pino: Pino
+  #audit: Pino | undefined
 
-  constructor(inner: PinoLike) {
+  constructor(inner: Pino) {
     this.#pino = inner
   }
 
@@ -51,7 +42,7 @@ class RealLogger implements Logger {
   }
 
   /** Audit lines bypass the level, so that a quieter log does not lose the audit trail. */
-  #pinoFor(fields: LogFields): PinoLike {
+  #pinoFor(fields: LogFields): Pino {
     if (fields['audit'] === undefined || this.#pino.level === 'silent') return this.#pino
     this.#audit ??= this.#pino.child(NO_FIELDS, { level: 'info' })
     return this.#audit
