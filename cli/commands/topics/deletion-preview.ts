@@ -3,7 +3,7 @@
 import { deletionText, RETENTION_SETTING } from '../../../http/cluster/topic-settings.ts'
 import { topicSetting } from '../../../kafka/config/topic-log-config.ts'
 import { readInheritance } from '../../../libraries/client/admin/configs.ts'
-import { lookUpEach } from '../../../libraries/client/admin/offset-lookup.ts'
+import { lookUpOffsets } from '../../../libraries/client/admin/offset-lookup.ts'
 import { diskUsage } from '../../../libraries/client/admin/rebalance.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
@@ -66,11 +66,8 @@ async function olderThan(cluster: Cluster, topic: string, ageMs: number): Promis
   if (!(ageMs >= 0 && keptFromMs > 0)) return 0
   const partitions = [...(await cluster.leaders(topic)).keys()]
   const lookUp = async (at: number | 'latest') => {
-    const found = await lookUpEach(remoteRequests(cluster), { topic, partitions, at })
-    return [...found.values()].map((offset) => {
-      if (typeof offset !== 'number') throw offset
-      return offset
-    })
+    const found = await lookUpOffsets(remoteRequests(cluster), { topic, partitions, at })
+    return [...found.values()]
   }
   const [oldest, kept, ends] = await Promise.all([lookUp(0), lookUp(keptFromMs), lookUp('latest')])
   return oldest.reduce((sum, from, at) => {

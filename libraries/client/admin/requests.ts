@@ -15,7 +15,7 @@ import { ofAttempt } from '../consume/attempt.ts'
 import { CoordinatorLink, GROUP_KEY, TRANSACTION_KEY } from '../coordinator.ts'
 import { ClientError, check, hasCode, KafkaError } from '../errors.ts'
 import { isTransient, persist } from '../retry.ts'
-import { within } from '../within.ts'
+import { inTime } from '../within.ts'
 
 export type Target =
   | 'any'
@@ -147,14 +147,9 @@ export function remoteRequests(cluster: Cluster): AdminRequests {
       const response = send(request)
       if (request.timeoutMs === undefined) return response
       // Only the wait ends, because a request that times out closes a connection that others use.
-      let isAnswered = false
-      const answered = response.then(() => {
-        isAnswered = true
-      })
-      await within(cluster.clock, request.timeoutMs, answered)
-      if (isAnswered) return response
       const message = `${request.api.name}: no response within ${request.timeoutMs} ms`
-      throw new ClientError('timeout', message)
+      const late = () => new ClientError('timeout', message)
+      return inTime(cluster.clock, request.timeoutMs, response, late)
     },
     leaders: async (topic) => (await cluster.refresh(topic)).partitions.map((one) => one.leaderId),
     isTemporary: isTransient,

@@ -3,7 +3,7 @@ import { UNKNOWN_TOPIC_OR_PARTITION } from '../../../base/wire/errors.ts'
 import type { Cluster } from '../cluster.ts'
 import { hasCode } from '../errors.ts'
 import * as configs from './configs.ts'
-import { type AdminRequests, once, remoteRequests } from './requests.ts'
+import { type AdminRequests, remoteRequests } from './requests.ts'
 import * as topics from './topics.ts'
 import type { ConfigValue } from './types.ts'
 
@@ -34,15 +34,12 @@ export async function createTopic(
   return created.length > 0
 }
 
-/** Returns all the settings of a topic or group, as known to the given node or to any node. */
+/** Returns all the settings of a topic or group. */
 export function readConfigs(
   cluster: Cluster,
   resource: ConfigResource,
-  nodeId?: number,
 ): Promise<Map<string, ConfigValue>> {
-  const requests = remoteRequests(cluster)
-  if (nodeId === undefined) return configs.readConfigs(patient(requests), named(resource))
-  return configs.readConfigs(once(requests), named(resource), nodeId)
+  return configs.readConfigs(patient(remoteRequests(cluster)), named(resource))
 }
 
 /** Sets some settings of a topic or group, and leaves the others unchanged. */
