@@ -13,9 +13,6 @@ describe('base/queue', () => {
           const isTaken = queue.push(step)
           assert.equal(isTaken, model.length < limit)
           if (isTaken) model.push(step)
-        } else if (random.chance(0.01)) {
-          queue.clear()
-          model.length = 0
         } else {
           assert.equal(queue.peek(), model[0])
           assert.equal(queue.shift(), model.shift())

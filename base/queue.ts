@@ -56,12 +56,6 @@ export class BoundedQueue<T> {
     return item
   }
 
-  clear(): void {
-    this.#ring.fill(undefined)
-    this.#head = 0
-    this.#length = 0
-  }
-
   #grow(): void {
     const old = this.#ring
     const grown = new Array<T | undefined>(Math.min(old.length * 2, this.limit))

@@ -95,10 +95,6 @@ export class Fetcher implements LeaderSink, Flushable {
     this.#deps = deps
   }
 
-  get size(): number {
-    return this.#followed.size
-  }
-
   /** Starts following this leader for the partition's current epoch. */
   add(partition: Partition): void {
     assert(partition.leaderId === this.leaderId, 'a partition follows its leader')

@@ -107,9 +107,8 @@ describe('the group coordinator', () => {
     const assignment = Buffer.from(`${parts.join('')}00000000`, 'hex').toString()
     await w.complete(w.sync(one!, { [one!.memberId]: assignment }))
     await w.complete(w.commit(5, { memberId: one!.memberId, generationIdOrMemberEpoch: 1 }))
-    const shown = [...w.coordinator.snapshot()]
-    assert.equal(shown.length, 1)
-    const { members, offsets, rebalances, ...group } = shown[0]!
+    assert.equal([...w.coordinator.stats()].length, 1)
+    const { members, offsets, rebalances, ...group } = w.coordinator.groupSnapshot('group')!
     assert.equal(rebalances[0]!.memberId, one!.memberId)
     assert.deepEqual(group, {
       groupId: 'group',
@@ -124,9 +123,11 @@ describe('the group coordinator', () => {
     assert.equal(members[0]!.memberId, one!.memberId)
     assert.deepEqual(members[0]!.assignment, [{ topic: 'orders', partitions: [0, 1] }])
     assert.equal(offsets[0]!.offset, 5)
-    assert.deepEqual(w.coordinator.groupSnapshot('group'), shown[0])
     assert.equal(w.coordinator.groupSnapshot('nobody'), undefined)
-    assert.deepEqual(w.coordinator.shardCounts(), { unloaded: 0, loading: 0, active: 1, failed: 0 })
+    assert.deepEqual(
+      Array.from(w.coordinator.shards(), ({ phase }) => phase),
+      ['active'],
+    )
   })
 
   it('rejects names that do not fit in a record, instead of crashing', async () => {

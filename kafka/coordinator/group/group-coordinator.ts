@@ -237,15 +237,6 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     this.#runtime.close()
   }
 
-  /** Yields the groups of all loaded shards on this node. */
-  *snapshot(): Generator<GroupSnapshot> {
-    for (const shard of this.#runtime.shards()) {
-      const groups = shard.state
-      if (groups === undefined) continue
-      for (const group of groups.all()) yield snapshot(groups, group, shard.partition)
-    }
-  }
-
   /** Yields the same groups as `snapshot`, in a cheaper form for metrics. */
   *stats(): Generator<GroupStats> {
     for (const { state: groups } of this.#runtime.shards()) {
@@ -283,13 +274,6 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
 
   isSubscribedTo(groupId: string, topic: string): boolean {
     return this.#shardOf(groupId)?.state?.get(groupId)?.isSubscribedTo(topic) ?? false
-  }
-
-  /** Counts shards by state, for readiness checks and metrics. */
-  shardCounts(): Record<'unloaded' | 'loading' | 'active' | 'failed', number> {
-    const counts = { unloaded: 0, loading: 0, active: 0, failed: 0 }
-    for (const shard of this.#runtime.shards()) counts[shard.phase]++
-    return counts
   }
 
   #shardOf(groupId: string): GroupShard | undefined {

@@ -279,11 +279,6 @@ export class Controller implements ControllerPort {
     return this.#decisions.leads
   }
 
-  /** Number of queued decisions. */
-  get waiting(): number {
-    return this.#decisions.waiting
-  }
-
   /** Makes a decision for a job that runs next to the controller. Rejects like `Decisions.add`. */
   decide<T>(decision: (view: View) => Decision<T>): Promise<T> {
     return this.#decisions.add(decision)

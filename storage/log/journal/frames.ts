@@ -73,10 +73,6 @@ export class FrameBuilder {
   buffer = Buffer.alloc(FIRST_BUFFER_BYTES)
   #end = HEADER_BYTES
 
-  get isEmpty(): boolean {
-    return this.#end === HEADER_BYTES
-  }
-
   /** The space that the frame takes in the file, without the end marker. */
   get frameBytes(): number {
     return aligned(this.#end)

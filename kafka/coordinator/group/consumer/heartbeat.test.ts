@@ -285,7 +285,7 @@ describe('offsets of a consumer group', () => {
     assert.deepEqual(await w.offsets(), { 'orders/0': 1 })
     await w.scheduler.runFor(10_000)
     await w.lead()
-    assert.deepEqual([...w.coordinator.snapshot()], [])
+    assert.deepEqual([...w.coordinator.stats()], [])
   })
 })
 

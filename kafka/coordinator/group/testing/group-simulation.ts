@@ -285,7 +285,7 @@ export class GroupSimulation {
 
   async #read(): Promise<void> {
     const { world, checker } = this
-    if (world.coordinator.shardCounts().active === 0) return
+    if (![...world.coordinator.shards()].some(({ phase }) => phase === 'active')) return
     const atLeast = checker.atLeast()
     const found = await world.scheduler.complete(world.offsets(), 10_000)
     // A read returns nothing if it was rejected or arrived during a reload.

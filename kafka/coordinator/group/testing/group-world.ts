@@ -113,7 +113,8 @@ export class GroupWorld {
       this.logs[index] = log
       this.coordinator.onLeadership(index, log)
     }
-    await this.scheduler.runUntil(() => this.coordinator.shardCounts().loading === 0, 10_000)
+    const isLoaded = () => [...this.coordinator.shards()].every(({ phase }) => phase !== 'loading')
+    await this.scheduler.runUntil(isLoaded, 10_000)
   }
 
   complete<T>(promise: Promise<T>, limitMs?: number): Promise<T> {
