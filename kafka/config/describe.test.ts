@@ -12,8 +12,8 @@ import {
 } from './describe.ts'
 import { GROUP_SETTINGS } from './group-settings.ts'
 import { loadSettings } from './load.ts'
-import { QUOTA_SETTINGS } from './quota-settings.ts'
 import { Settings } from './settings.ts'
+import { QUOTA_SETTINGS } from './testing/quota-settings.ts'
 import { TOPIC_SETTINGS } from './topic-settings.ts'
 
 interface KafkaSetting {

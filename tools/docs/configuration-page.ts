@@ -4,8 +4,8 @@ import { CLIENT_METRICS_SETTINGS } from '../../kafka/config/client-metrics-setti
 import type { Setting } from '../../kafka/config/definition.ts'
 import { GROUP_SETTINGS } from '../../kafka/config/group-settings.ts'
 import { profileSettings } from '../../kafka/config/load.ts'
-import { QUOTA_SETTINGS } from '../../kafka/config/quota-settings.ts'
 import { isReadAtStartup } from '../../kafka/config/security.ts'
+import { QUOTA_SETTINGS } from '../../kafka/config/testing/quota-settings.ts'
 import { TOPIC_SETTINGS } from '../../kafka/config/topic-settings.ts'
 
 const INTRODUCTION = `# Configuration

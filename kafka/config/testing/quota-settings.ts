@@ -1,6 +1,6 @@
-/** Kafka's quota settings for users, clients and IP addresses. */
-import { CLUSTER, double, int, LONG_MAX, long, type Setting } from './definition.ts'
-import { atLeast } from './validators.ts'
+/** Kafka's quota settings for users, clients and IP addresses, for the reference. */
+import { CLUSTER, double, int, LONG_MAX, long, type Setting } from '../definition.ts'
+import { atLeast } from '../validators.ts'
 
 export const QUOTA_SETTINGS: readonly Setting[] = [
   int('connection_creation_rate', 2_147_483_647, atLeast(0), CLUSTER).is(
