@@ -11,8 +11,8 @@ import { href } from '../route.ts'
 import { Prose } from '../ui/findings.tsx'
 import { Choice, Field } from '../ui/form.tsx'
 import { Card, Empty, Notice, Page, Tabs } from '../ui/layout.tsx'
-import { EmptyList, Loaded, paging } from '../ui/resource.tsx'
-import { type Column, FilterBox, Pager, Table } from '../ui/table.tsx'
+import { EmptyList, Loaded, LoadedList, paging } from '../ui/resource.tsx'
+import { type Column, FilterBox, Table } from '../ui/table.tsx'
 import { Badge, Command, Text } from '../ui/text.tsx'
 
 const POLL_MS = 10_000
@@ -158,20 +158,13 @@ function List<Row>({ what, resource, columns, command, children }: ListProps<Row
       <div class="toolbar">
         <FilterBox label={`Filter ${what}`} />
       </div>
-      <Loaded resource={resource}>
-        {({ items, total }) => (
-          <Card isFlush>
-            <Table
-              label={what}
-              columns={columns}
-              rows={items}
-              keyOf={(row) => JSON.stringify(row)}
-              empty={empty}
-            />
-            <Pager total={total} />
-          </Card>
-        )}
-      </Loaded>
+      <LoadedList
+        resource={resource}
+        label={what}
+        columns={columns}
+        keyOf={(row) => JSON.stringify(row)}
+        empty={empty}
+      />
     </>
   )
 }

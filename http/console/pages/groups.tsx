@@ -5,9 +5,9 @@ import { count, lagCount, lagTime } from '../format.ts'
 import { GroupState } from '../ui/cluster.tsx'
 import { FindingBadge } from '../ui/findings.tsx'
 import { useBlockedGroups } from '../ui/held-back.ts'
-import { Card, Empty, Page } from '../ui/layout.tsx'
-import { EmptyList, Freshness, Loaded, ordering, paging } from '../ui/resource.tsx'
-import { type Column, FilterBox, Pager, Table } from '../ui/table.tsx'
+import { Empty, Page } from '../ui/layout.tsx'
+import { EmptyList, Freshness, LoadedList, ordering, paging } from '../ui/resource.tsx'
+import { type Column, FilterBox } from '../ui/table.tsx'
 import { Badge, GroupLink, TopicLink } from '../ui/text.tsx'
 
 const ORDER = { sort: 'group', order: 'asc' } as const
@@ -24,16 +24,16 @@ export function TopicLinks({ topics }: { topics: readonly string[] }) {
   )
 }
 
-const COLUMNS: readonly Column<GroupSummary & { isBlocked: boolean }>[] = [
+const columnsOf = (blocked: readonly string[]): readonly Column<GroupSummary>[] => [
   {
     label: 'Group',
     sort: 'group',
     class: 'wide',
-    cell: ({ group, type, isBlocked }) => (
+    cell: ({ group, type }) => (
       <span class="row">
         <GroupLink name={group} />
         {type === 'share' && <Badge>Queue</Badge>}
-        {isBlocked && <Badge tone="warn">Blocked by a transaction</Badge>}
+        {blocked.includes(group) && <Badge tone="warn">Blocked by a transaction</Badge>}
         <FindingBadge matches={({ subject }) => subject.group === group} />
       </span>
     ),
@@ -68,21 +68,14 @@ export function GroupsPage() {
       <div class="toolbar">
         <FilterBox label="Filter groups" />
       </div>
-      <Loaded resource={groups}>
-        {({ items, total }) => (
-          <Card isFlush>
-            <Table
-              label="Groups"
-              columns={COLUMNS}
-              rows={items.map((one) => ({ ...one, isBlocked: blocked.includes(one.group) }))}
-              keyOf={({ group }) => group}
-              order={ORDER}
-              empty={empty}
-            />
-            <Pager total={total} />
-          </Card>
-        )}
-      </Loaded>
+      <LoadedList
+        resource={groups}
+        label="Groups"
+        columns={columnsOf(blocked)}
+        keyOf={({ group }) => group}
+        order={ORDER}
+        empty={empty}
+      />
     </Page>
   )
 }

@@ -6,23 +6,23 @@ import { href } from '../route.ts'
 import { GroupState } from '../ui/cluster.tsx'
 import { FindingBadge } from '../ui/findings.tsx'
 import { useBlockedGroups } from '../ui/held-back.ts'
-import { Card, Empty, Page } from '../ui/layout.tsx'
-import { EmptyList, Freshness, Loaded, paging } from '../ui/resource.tsx'
-import { type Column, FilterBox, Pager, Table } from '../ui/table.tsx'
+import { Empty, Page } from '../ui/layout.tsx'
+import { EmptyList, Freshness, LoadedList, paging } from '../ui/resource.tsx'
+import { type Column, FilterBox } from '../ui/table.tsx'
 import { Badge, GroupLink } from '../ui/text.tsx'
 import { TopicLinks } from './groups.tsx'
 
 const UPPER_BOUND =
   'All records in the dead-letter topic, including replayed ones and those of other queues'
 
-const COLUMNS: readonly Column<Queue & { isBlocked: boolean }>[] = [
+const columnsOf = (blocked: readonly string[]): readonly Column<Queue>[] => [
   {
     label: 'Queue',
     class: 'wide',
-    cell: ({ group, isBlocked }) => (
+    cell: ({ group }) => (
       <span class="row">
         <GroupLink name={group} />
-        {isBlocked && <Badge tone="warn">Blocked by a transaction</Badge>}
+        {blocked.includes(group) && <Badge tone="warn">Blocked by a transaction</Badge>}
         <FindingBadge matches={({ subject }) => subject.group === group} />
       </span>
     ),
@@ -64,20 +64,13 @@ export function QueuesPage() {
       <div class="toolbar">
         <FilterBox label="Filter queues" />
       </div>
-      <Loaded resource={queues}>
-        {({ items, total }) => (
-          <Card isFlush>
-            <Table
-              label="Queues"
-              columns={COLUMNS}
-              rows={items.map((one) => ({ ...one, isBlocked: blocked.includes(one.group) }))}
-              keyOf={({ group }) => group}
-              empty={empty}
-            />
-            <Pager total={total} />
-          </Card>
-        )}
-      </Loaded>
+      <LoadedList
+        resource={queues}
+        label="Queues"
+        columns={columnsOf(blocked)}
+        keyOf={({ group }) => group}
+        empty={empty}
+      />
     </Page>
   )
 }

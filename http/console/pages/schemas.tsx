@@ -9,8 +9,8 @@ import { href } from '../route.ts'
 import { schemaLines } from '../schema-lines.ts'
 import { Select } from '../ui/form.tsx'
 import { Card, Empty, Facts, Page } from '../ui/layout.tsx'
-import { EmptyList, Freshness, Loaded, paging } from '../ui/resource.tsx'
-import { type Column, FilterBox, Pager, Table } from '../ui/table.tsx'
+import { EmptyList, Freshness, Loaded, LoadedList, paging } from '../ui/resource.tsx'
+import { type Column, FilterBox } from '../ui/table.tsx'
 import { Badge, Command, CopyButton, Text, Time, TopicLink } from '../ui/text.tsx'
 
 const POLL_MS = 5000
@@ -59,20 +59,13 @@ export function SubjectsPage() {
       <div class="toolbar">
         <FilterBox label="Filter subjects" />
       </div>
-      <Loaded resource={subjects}>
-        {({ items, total }) => (
-          <Card isFlush>
-            <Table
-              label="Subjects"
-              columns={COLUMNS}
-              rows={items}
-              keyOf={({ subject }) => subject}
-              empty={empty}
-            />
-            <Pager total={total} />
-          </Card>
-        )}
-      </Loaded>
+      <LoadedList
+        resource={subjects}
+        label="Subjects"
+        columns={COLUMNS}
+        keyOf={({ subject }) => subject}
+        empty={empty}
+      />
     </Page>
   )
 }

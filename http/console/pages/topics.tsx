@@ -9,9 +9,9 @@ import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
 import { HealthBadge } from '../ui/cluster.tsx'
 import { FindingBadge } from '../ui/findings.tsx'
 import { Field, pairsOf } from '../ui/form.tsx'
-import { Card, Empty, Page } from '../ui/layout.tsx'
-import { EmptyList, Freshness, Loaded, ordering, paging } from '../ui/resource.tsx'
-import { type Column, FilterBox, Pager, QueryToggle, Table } from '../ui/table.tsx'
+import { Empty, Page } from '../ui/layout.tsx'
+import { EmptyList, Freshness, LoadedList, ordering, paging } from '../ui/resource.tsx'
+import { type Column, FilterBox, QueryToggle } from '../ui/table.tsx'
 import { Badge, TopicLink } from '../ui/text.tsx'
 
 const ORDER = { sort: 'name', order: 'asc' } as const
@@ -75,21 +75,14 @@ export function TopicsPage() {
         <FilterBox label="Filter topics" />
         <QueryToggle name="internal" label="Show internal topics" />
       </div>
-      <Loaded resource={topics}>
-        {({ items, total }) => (
-          <Card isFlush>
-            <Table
-              label="Topics"
-              columns={COLUMNS}
-              rows={items}
-              keyOf={({ name }) => name}
-              order={ORDER}
-              empty={empty}
-            />
-            <Pager total={total} />
-          </Card>
-        )}
-      </Loaded>
+      <LoadedList
+        resource={topics}
+        label="Topics"
+        columns={COLUMNS}
+        keyOf={({ name }) => name}
+        order={ORDER}
+        empty={empty}
+      />
     </Page>
   )
 }

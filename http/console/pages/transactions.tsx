@@ -5,9 +5,9 @@ import { count, duration, UNKNOWN } from '../format.ts'
 import { href } from '../route.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
 import { FindingsAbout } from '../ui/findings.tsx'
-import { Card, Empty, Page } from '../ui/layout.tsx'
-import { EmptyList, Freshness, Loaded, paging } from '../ui/resource.tsx'
-import { type Column, FilterBox, Pager, Table } from '../ui/table.tsx'
+import { Empty, Page } from '../ui/layout.tsx'
+import { EmptyList, Freshness, LoadedList, paging } from '../ui/resource.tsx'
+import { type Column, FilterBox } from '../ui/table.tsx'
 import { Badge, GroupLink, Text } from '../ui/text.tsx'
 
 const SHOWN_MAX = 5
@@ -133,20 +133,13 @@ export function TransactionsPage() {
       <div class="toolbar">
         <FilterBox label="Filter transactions" />
       </div>
-      <Loaded resource={transactions}>
-        {({ items, total }) => (
-          <Card isFlush>
-            <Table
-              label="Open transactions"
-              columns={COLUMNS}
-              rows={items}
-              keyOf={({ producerId, coordinator }) => `${producerId} ${coordinator}`}
-              empty={empty}
-            />
-            <Pager total={total} />
-          </Card>
-        )}
-      </Loaded>
+      <LoadedList
+        resource={transactions}
+        label="Open transactions"
+        columns={COLUMNS}
+        keyOf={({ producerId, coordinator }) => `${producerId} ${coordinator}`}
+        empty={empty}
+      />
     </Page>
   )
 }

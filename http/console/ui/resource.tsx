@@ -6,7 +6,15 @@ import { duration } from '../format.ts'
 import { route } from '../location.ts'
 import { href } from '../route.ts'
 import { Card, Empty, Notice, Skeleton } from './layout.tsx'
-import { currentOrder, type Order, PAGE_SIZE, pageStart } from './table.tsx'
+import {
+  currentOrder,
+  type Order,
+  PAGE_SIZE,
+  Pager,
+  pageStart,
+  Table,
+  type TableProps,
+} from './table.tsx'
 import { nowMs, Text } from './text.tsx'
 
 const FRESH_MS = 6000
@@ -69,6 +77,24 @@ export function Loaded<T extends object>({ resource, children }: LoadedProps<T>)
       {!error && <Unreachable nodes={unreachableNodes} />}
       {children(data)}
     </>
+  )
+}
+
+interface LoadedListProps<Row> extends Omit<TableProps<Row>, 'rows'> {
+  readonly resource: Resource<{ readonly items: readonly Row[]; readonly total: number }>
+}
+
+/** Shows the page of a list that the server has returned. */
+export function LoadedList<Row>({ resource, ...table }: LoadedListProps<Row>) {
+  return (
+    <Loaded resource={resource}>
+      {({ items, total }) => (
+        <Card isFlush>
+          <Table {...table} rows={items} />
+          <Pager total={total} />
+        </Card>
+      )}
+    </Loaded>
   )
 }
 

@@ -17,7 +17,7 @@ export interface Column<Row> {
   readonly sort?: string
 }
 
-interface TableProps<Row> {
+export interface TableProps<Row> {
   readonly label: string
   readonly columns: readonly Column<Row>[]
   readonly rows: readonly Row[]
