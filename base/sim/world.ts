@@ -4,6 +4,7 @@
  */
 
 import { assert } from '../assert.ts'
+import type { Workers } from '../workers.ts'
 import type { World } from '../world.ts'
 import { SimClock } from './clock.ts'
 import { SimDisk } from './disk.ts'
@@ -16,7 +17,6 @@ import { SimBucket } from './object-store.ts'
 import { SimRandom } from './random.ts'
 import { RpcFabric, SimRpc } from './rpc.ts'
 import { Scheduler } from './scheduler.ts'
-import { simWorkers } from './workers.ts'
 
 /** Decides the results of `world.maybe`, and records which call sites were triggered. */
 class Maybes {
@@ -38,8 +38,8 @@ class Maybes {
 export interface SimWorldOptions {
   /** The probability that `world.maybe` returns true. */
   readonly maybeProbability?: number
-  /** The longest job of a worker thread. By default, processes have no such threads. */
-  readonly workerDelayMs?: number | undefined
+  /** Creates the worker threads of a process. By default, processes have no such threads. */
+  readonly workers?: ((clock: SimClock, random: SimRandom) => Workers) | undefined
   /** See `World.sizeDivisor`. */
   readonly sizeDivisor?: number | undefined
   /** Makes file names case-insensitive. */
@@ -64,7 +64,7 @@ export class SimWorld {
   readonly #hosts = new Map<string, SimHost>()
   readonly #buckets: Map<string, SimBucket>
   readonly #ignoresCase: boolean
-  readonly #workerDelayMs: number | undefined
+  readonly #workers: SimWorldOptions['workers']
   readonly #sizeDivisor: number | undefined
   readonly maybes: Maybes
 
@@ -78,7 +78,7 @@ export class SimWorld {
     this.#fabric = new Fabric(this.scheduler, this.links)
     this.#rpc = new RpcFabric(this.#fabric)
     this.maybes = new Maybes(options.maybeProbability ?? 0)
-    this.#workerDelayMs = options.workerDelayMs
+    this.#workers = options.workers
     this.#sizeDivisor = options.sizeDivisor
     this.#ignoresCase = options.ignoresCase ?? false
   }
@@ -97,7 +97,7 @@ export class SimWorld {
         rpc: this.#rpc,
         maybes: this.maybes,
         sizeDivisor: this.#sizeDivisor,
-        workerDelayMs: this.#workerDelayMs,
+        workers: this.#workers,
         bucket: (name) => this.bucket(name),
         ignoresCase: this.#ignoresCase,
       })
@@ -162,7 +162,7 @@ interface HostDeps {
   readonly rpc: RpcFabric
   readonly maybes: Maybes
   readonly sizeDivisor: number | undefined
-  readonly workerDelayMs: number | undefined
+  readonly workers: SimWorldOptions['workers']
   readonly ignoresCase: boolean
   bucket(name: string): SimBucket
 }
@@ -220,7 +220,6 @@ export class SimHost {
     const random = this.#deps.random.split(`process ${this.#bootCount++}`)
     const maybes = random.split('maybe')
     const clock = this.#newClock(process)
-    const { workerDelayMs } = this.#deps
     this.#process = process
     this.#world = {
       clock,
@@ -233,9 +232,7 @@ export class SimHost {
       metrics: new SimMetrics(),
       maybe: (name) => this.#deps.maybes.ask(name, maybes),
       sizeDivisor: this.#deps.sizeDivisor,
-      workers: workerDelayMs
-        ? simWorkers(clock, random.split('workers'), workerDelayMs)
-        : undefined,
+      workers: this.#deps.workers?.(clock, random.split('workers')),
       openObjectStore: (location) =>
         this.#deps.bucket(location.kind === 's3' ? location.bucket : location.root).connect(clock),
     }

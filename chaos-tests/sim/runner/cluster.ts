@@ -15,6 +15,7 @@ import { LateMarkers } from '../faults/late-markers.ts'
 import { NextReleaseRpc } from '../faults/next-release.ts'
 import { type Build, OWN_BUILD } from './builds.ts'
 import { RecentLosses } from './recent-losses.ts'
+import { simWorkers } from './workers.ts'
 
 export const KAFKA_PORT = 9092
 export const PEER_PORT = 9192
@@ -155,7 +156,9 @@ export class SimCluster {
     this.sim = new SimWorld(seed, {
       maybeProbability,
       sizeDivisor,
-      workerDelayMs,
+      workers: workerDelayMs
+        ? (clock, random) => simWorkers(clock, random, workerDelayMs)
+        : undefined,
       ignoresCase,
       beside,
     })

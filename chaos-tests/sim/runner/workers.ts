@@ -1,7 +1,7 @@
 /** Simulated worker threads, which finish jobs late and out of order, and sometimes die. */
-import type { Clock } from '../clock.ts'
-import type { Random } from '../random.ts'
-import type { Workers } from '../workers.ts'
+import type { Clock } from '../../../base/clock.ts'
+import type { Random } from '../../../base/random.ts'
+import type { Workers } from '../../../base/workers.ts'
 
 const DEATH_PROBABILITY = 0.05
 
