@@ -7,7 +7,6 @@
  * Invariant: a stream that lost a message fails before it delivers another one, so streams stay
  * ordered and free of gaps.
  */
-import { readFileSync } from 'node:fs'
 import {
   type Rpc,
   RpcError,
@@ -17,6 +16,7 @@ import {
   type RpcStream,
   type RpcStreamHandler,
 } from '../rpc.ts'
+import { systemText } from './system-text.ts'
 
 /** How long the contents of the file are cached. */
 const POLL_AGAIN_MS = 20
@@ -39,18 +39,9 @@ export class CutList {
     const nowMs = performance.now()
     if (nowMs - this.#lookedMs >= POLL_AGAIN_MS) {
       this.#lookedMs = nowMs
-      this.#addresses = new Set(this.#read().split('\n'))
+      this.#addresses = new Set(systemText(this.#file)?.split('\n'))
     }
     return this.#addresses.has(address)
-  }
-
-  #read(): string {
-    try {
-      return readFileSync(this.#file, 'utf8')
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return ''
-      throw error
-    }
   }
 }
 
