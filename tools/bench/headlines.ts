@@ -6,18 +6,27 @@ export const HEADLINE_NODE = 24
 export const HEADLINE_RUNS = 3
 export const HEADLINE_SECONDS = 8
 
-const ROWS = [
+type Row = readonly [label: string, benchmark: string, figure: string]
+
+const perfToolRows = (name: string, suffix: string): Row[] => [
+  [`Producing records of 1,000 bytes${suffix}: MB/s`, name, 'producing 1,000 bytes: MB/s'],
+  [`Producing records of 100 bytes${suffix}: MB/s`, name, 'producing 100 bytes: MB/s'],
+  [`Consuming records of 1,000 bytes${suffix}: MB/s`, name, 'consuming 1,000 bytes: MB/s'],
+]
+
+const ROWS: readonly Row[] = [
+  ...perfToolRows('perf-tools-plaintext', ''),
+  ...perfToolRows('perf-tools-tls', ', with TLS'),
   [
     '20 producers and 3 groups at 1,000 records/s: p99 latency in ms',
     'delivery-services',
     '1000/s: p99 ms',
   ],
-  ['CPU cores that the brokers use for that load', 'delivery-services', '1000/s: cores'],
   ['100 partitions at 6,000 records/s: p99 latency in ms', 'delivery-pipeline', '6000/s: p99 ms'],
-  ['CPU cores that the brokers use for that load', 'delivery-pipeline', '6000/s: cores'],
-  ['100 partitions, as fast as possible: records/s', 'keyed-max-100p', 'records/s'],
-  ['One node, large zstd batches, no fsync: uncompressed MB/s', 'bulk', 'zstd: MB/s'],
-] as const
+  ['A service at 1,000 records/s: p99 latency in ms', 'service-steady', 'alone: p99 ms'],
+  ['The same beside 10,000 idle partitions', 'service-steady', 'beside idle partitions: p99 ms'],
+  ['Median pause when the leader is killed, in ms', 'failover-kill', 'p50 ms'],
+]
 
 export const HEADLINE_BENCHMARKS: ReadonlySet<string> = new Set(ROWS.map(([, name]) => name))
 
@@ -28,8 +37,9 @@ const rounded = (value: number): string => Number(value.toPrecision(2)).toLocale
 export function headlineTable(results: readonly Measured[]): string {
   const rows = ROWS.map(([label, name, figure]) => {
     const cells = ['odradek', 'kafka'].map((peer) => {
-      const found = results.find((one) => one.row === name && one.peer === peer)?.figures[figure]
-      if (found === undefined) return 'failed'
+      const result = results.find((one) => one.row === name && one.peer === peer)
+      const found = result?.figures[figure]
+      if (found === undefined) return result?.error === undefined ? 'Not measured' : 'failed'
       if (rounded(found.min) === rounded(found.max)) return rounded(found.median)
       return `${rounded(found.median)} (${rounded(found.min)} to ${rounded(found.max)})`
     })

@@ -7,30 +7,24 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { cpus, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import {
-  checkedArgs,
-  exitWithUsage,
-  NOT_NEGATIVE,
-  oneOf,
-  POSITIVE,
-  whole,
-} from '../../base/testing/flags.ts'
-import { type ServerOptions, type ServerProcess, startServer } from '../rig/processes.ts'
+import { checkedArgs, exitWithUsage, oneOf, POSITIVE, whole } from '../../base/testing/flags.ts'
+import { printUnchecked } from '../../base/testing/unchecked.ts'
+import type { ServerOptions } from '../rig/processes.ts'
 import { PREVIOUS_RELEASE } from '../rig/releases.ts'
 import type { ServerGroup } from '../rig/server-group.ts'
-import { prepareKafkaLibs, prepareNode, prepareRelease } from '../rig/toolchains.ts'
-import { BENCHMARKS } from './benchmarks.ts'
-import type { Benchmark, BenchmarkContext, Measured, System } from './harness/benchmark.ts'
+import {
+  prepareKafkaLibs,
+  prepareNode,
+  prepareRelease,
+  requireCommands,
+  Unavailable,
+} from '../rig/toolchains.ts'
+import { BENCHMARKS, selectBenchmarks } from './benchmarks.ts'
+import type { BenchmarkContext, Measured, System } from './harness/benchmark.ts'
 import { calibrate } from './harness/measure.ts'
 import { fillPageCache, flushPageCache } from './harness/page-cache.ts'
 import { repeat } from './harness/repeat.ts'
-import {
-  HEADLINE_BENCHMARKS,
-  HEADLINE_NODE,
-  HEADLINE_RUNS,
-  HEADLINE_SECONDS,
-  headlineTable,
-} from './headlines.ts'
+import { HEADLINE_NODE, HEADLINE_RUNS, HEADLINE_SECONDS, headlineTable } from './headlines.ts'
 import { latencyPlot } from './latency-plot.ts'
 
 const HELP = `Usage: npm run bench -- [NAME or prefix...] [flags]
@@ -43,20 +37,18 @@ const HELP = `Usage: npm run bench -- [NAME or prefix...] [flags]
   --only-peer      Run against the peer only
   --seconds S      Duration of each run (default: 4, or ${HEADLINE_SECONDS} with --headlines)
   --runs N         Repetitions of each benchmark (default: 3, or ${HEADLINE_RUNS} with --headlines)
-  --faults N       Faults per failover benchmark (default: 20 or 10)
+  --faults N       Faults per failover benchmark (default: 20 kills, 10 freezes, 10 restarts)
   --scale X        Multiply the number of applications in a churn benchmark (default: 1)
   --heap MB        Heap of each node in a churn benchmark (default: 512)
   --concurrency N  Applications that a churn benchmark runs concurrently (default: up to 64)
-  --warm S         Seconds to warm up the Kafka node that single-node benchmarks share
-                   (default: 30); Odradek's is warmed up for 10 seconds
+  --warm S         Warm Kafka up for S seconds, instead of until its JIT compilers have
+                   finished. Odradek is warmed up for as long, but at most for 40 seconds.
   --fresh-memory   Do not fill the page cache first. Untouched memory can double the CPU
                    usage of the first server.
-  --short          Run a subset once, for a few seconds each, as a smoke test
+  --short          Run each benchmark for a moment, only to check that it works
   --output FILE    Write the JSON results to FILE (default: a file in the temporary directory)
 
 Benchmarks: BENCHMARKS`
-
-const ODRADEK_WARM_SECONDS = 10
 
 const print = (line: string): void => {
   process.stdout.write(`${line}\n`)
@@ -73,7 +65,7 @@ function parseFlags() {
       scale: POSITIVE,
       heap: whole(16),
       concurrency: whole(1),
-      warm: NOT_NEGATIVE,
+      warm: POSITIVE,
     },
     {
       allowPositionals: true,
@@ -98,20 +90,13 @@ function parseFlags() {
     },
   )
   if (values.help === true) {
-    print(HELP.replace('BENCHMARKS', BENCHMARKS.map(({ name, alias }) => alias ?? name).join(' ')))
+    print(HELP.replace('BENCHMARKS', BENCHMARKS.map(({ name }) => name).join(' ')))
     process.exit(0)
   }
   const isShort = values.short === true
-  const isNamed = (benchmark: Benchmark, name: string) =>
-    benchmark.name.startsWith(name) || benchmark.alias?.startsWith(name)
-  const unknown = positionals.find((name) => !BENCHMARKS.some((one) => isNamed(one, name)))
+  const unknown = positionals.find((one) => !BENCHMARKS.some(({ name }) => name.startsWith(one)))
   if (unknown !== undefined) exitWithUsage(`unknown benchmark '${unknown}'; see --help`)
   const hasHeadlines = values.headlines === true
-  const isWanted = (benchmark: Benchmark) => {
-    if (positionals.some((name) => isNamed(benchmark, name))) return true
-    if (hasHeadlines) return HEADLINE_BENCHMARKS.has(benchmark.name)
-    return positionals.length === 0 && !benchmark.needsName && (!isShort || benchmark.inShort)
-  }
   if (values.build !== undefined && values.peer !== 'previous')
     exitWithUsage('--build requires --peer previous')
   const numberOf = (text: string | undefined) => (text === undefined ? undefined : Number(text))
@@ -119,18 +104,14 @@ function parseFlags() {
   return {
     hasHeadlines,
     isShort,
-    fixedWarmUpSeconds: isShort ? 1 : numberOf(values.warm),
+    warmUpSeconds: isShort ? 1 : numberOf(values.warm),
     peers: peersOf(hasHeadlines ? 'kafka' : values.peer, values['only-peer'] === true),
-    benchmarks: BENCHMARKS.filter(isWanted),
+    benchmarks: selectBenchmarks({ prefixes: positionals, hasHeadlines, isShort }),
     seconds: isShort ? 1 : Number(values.seconds ?? (hasHeadlines ? HEADLINE_SECONDS : 4)),
     warmSeconds: isShort ? 0.5 : 1.5,
     runs: isShort ? 1 : Number(values.runs ?? (hasHeadlines ? HEADLINE_RUNS : 3)),
-    warmUpSeconds: {
-      kafka: isShort ? 2 : Number(values.warm ?? 30),
-      odradek: isShort ? 0 : ODRADEK_WARM_SECONDS,
-    },
     fillsPageCache: !isShort && values['fresh-memory'] !== true && process.platform === 'linux',
-    faults: numberOf(values.faults),
+    faults: isShort ? 1 : numberOf(values.faults),
     churn: {
       scale: numberOf(values.scale),
       heapMb: numberOf(values.heap),
@@ -188,22 +169,21 @@ async function printCalibration(when: string): Promise<unknown> {
   return result
 }
 
-/** Warm up with the benchmarks' own requests. A JVM needs minutes to settle, and V8 seconds. */
-const WARM_UP = ['produce-100b-8x5', 'produce-64k-6', 'produce-64k-6-lz4', 'fetch-cached']
-
-async function warmUp(context: BenchmarkContext, seconds: number): Promise<void> {
-  if (seconds === 0) return
-  const shortened = { ...context, seconds: seconds / WARM_UP.length, warmSeconds: 0 }
-  for (const name of WARM_UP) {
-    const benchmark = BENCHMARKS.find((one) => one.name === name)
-    await benchmark?.run(shortened)
+/** Returns whether the load generators can be built. If not, `.ci/long` reports a skipped check. */
+function hasToolchains(): boolean {
+  try {
+    requireCommands('go', 'java', 'javac', 'mvn', 'zstd')
+    return true
+  } catch (error) {
+    if (!(error instanceof Unavailable)) throw error
+    printUnchecked(`the benchmarks, ${error.message}`)
+    return false
   }
 }
 
 async function main(): Promise<void> {
   const flags = parseFlags()
-  const needsServer = flags.benchmarks.some((benchmark) => !benchmark.startsOwnServers)
-  const servers: ServerProcess[] = []
+  if (flags.isShort && !hasToolchains()) return
   const contexts: BenchmarkContext[] = []
   const clusters = new Map<System, ServerGroup>()
   const removeClusters = async () => {
@@ -212,23 +192,13 @@ async function main(): Promise<void> {
   }
   for (const peer of flags.peers) {
     const options = await optionsOf(peer, flags.node, flags.build)
-    const server = needsServer ? await startServer(options) : undefined
-    if (server !== undefined) servers.push(server)
     const sharedCluster = async (start: () => Promise<ServerGroup>) => {
       if (!clusters.has(peer)) clusters.set(peer, await start())
       return clusters.get(peer)!
     }
-    const target = { options, port: server?.ports.kafka ?? 0, pid: server?.pid ?? 0, sharedCluster }
-    const { seconds, warmSeconds, faults, churn } = flags
-    contexts.push({
-      target,
-      seconds,
-      warmSeconds,
-      churn,
-      isShort: flags.isShort,
-      warmUpSeconds: flags.fixedWarmUpSeconds,
-      ...(faults === undefined ? {} : { faults }),
-    })
+    const target = { options, sharedCluster }
+    const { seconds, warmSeconds, warmUpSeconds, isShort, faults, churn } = flags
+    contexts.push({ target, seconds, warmSeconds, warmUpSeconds, isShort, faults, churn })
   }
   print(`${cpus().length} cores, ${cpus()[0]?.model ?? ''}, Node ${flags.node}`)
   const filled = flags.fillsPageCache ? fillPageCache() : undefined
@@ -238,9 +208,6 @@ async function main(): Promise<void> {
   const before = await printCalibration('before')
   const results: Measured[] = []
   try {
-    for (const context of contexts) {
-      if (needsServer) await warmUp(context, flags.warmUpSeconds[context.target.options.peer])
-    }
     for (const benchmark of flags.benchmarks) {
       if (benchmark.usesSharedCluster !== true) await removeClusters()
       for (const measured of await repeat(benchmark, contexts, flags.runs, flushPageCache)) {
@@ -250,7 +217,6 @@ async function main(): Promise<void> {
     }
   } finally {
     await removeClusters()
-    for (const server of servers) await server.remove()
     filled?.remove()
   }
   const after = await printCalibration('after')

@@ -208,7 +208,6 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'playwright-core': ['http/console/testing/', 'http/console/console.suite.ts'],
   'axe-core': ['http/console/testing/'],
   kafkajs: [
-    'tools/bench/clients/node-contenders.ts',
     'http/console/testing/',
     'libraries/client/partitioner.test.ts',
     'chaos-tests/',

@@ -1,4 +1,4 @@
-/** Checks that `.ci/long` runs every suite, check script and test program. */
+/** Checks that `.ci/long` runs every suite, check script, test program and benchmark. */
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'
 import { join, posix, relative } from 'node:path'
@@ -15,12 +15,11 @@ const OTHER_SCRIPTS: Readonly<Record<string, string>> = {
   'docs:write': 'changes the manual',
   protocol: 'rewrites the test data from a release of Kafka',
   release: 'writes a release',
-  bench: 'measures, and has no threshold',
   mutate: 'lists mutants for a maintainer to judge',
   clean: 'deletes the build',
   prepare: 'builds',
 }
-const TEST_CODE = /^(chaos-tests|tools\/compat)\/|\/testing\//
+const TEST_CODE = /^(chaos-tests|tools\/(compat|bench))\/|\/testing\//
 
 const read = (path: string) => readFileSync(join(ROOT, path), 'utf8')
 const sources = filesBelow(ROOT, '.ts').map((path) => relative(ROOT, path).replaceAll('\\', '/'))
@@ -71,6 +70,10 @@ describe('tools/ci/parts', () => {
       programs.filter((path) => !isRun(path)),
       [],
     )
+  })
+
+  it('runs all benchmarks, by naming none', () => {
+    assert.ok(commands.includes('npm run bench -- --short'))
   })
 
   it('names only scripts and programs that exist, and has no empty part', () => {

@@ -219,6 +219,15 @@ export const PARTS: readonly Part[] = [
     commands: ['npm run differential'],
   },
   {
+    name: 'benchmarks',
+    description: 'Each benchmark for a moment, and some against Apache Kafka',
+    commands: [
+      'npm run bench -- --short',
+      'npm run bench -- --short --peer kafka --only-peer perf-tools-tls keyed-synced service',
+      'node dist/tools/bench/streams/compare-builds.js --short',
+    ],
+  },
+  {
     name: 'programs',
     description: 'The programs of earlier releases, against the packed package',
     commands: ['node dist/chaos-tests/programs/run.js'],

@@ -197,16 +197,12 @@ const JAVA_SOURCES = [
   'ToolChecks.java',
   'ClusterToolChecks.java',
   'ShareChecks.java',
-  'DeliveryLoad.java',
-  'ShareLoad.java',
+  'PerfTools.java',
   'StreamsChecks.java',
   'ConsumerProtocolChecks.java',
   'Copier.java',
-  'JoinLatency.java',
   'Suite.java',
   'Topologies.java',
-  'StreamsLoad.java',
-  'NexmarkLoad.java',
 ]
 
 /** Returns the class path of the Java driver, compiled against the jars. */
@@ -297,8 +293,8 @@ export async function prepareNode22(): Promise<{ node: string; directory: string
 }
 
 /** Returns the directory of @confluentinc/kafka-javascript. */
-export function prepareConfluentJs(benchmarkNode?: string): Promise<string> {
-  return prepareRdkafkaAddon('confluent-js', '@confluentinc/kafka-javascript', benchmarkNode)
+export function prepareConfluentJs(): Promise<string> {
+  return prepareRdkafkaAddon('confluent-js', '@confluentinc/kafka-javascript')
 }
 
 /** Returns the directory of node-rdkafka. */
@@ -308,30 +304,21 @@ export function prepareNodeRdkafka(): Promise<string> {
 
 /**
  * Installs a package that wraps librdkafka. Its install script downloads files that no lock file
- * pins, so the bundled sources are compiled instead. To save time, they are optimized only if
- * `benchmarkNode` names the Node binary with which they will be measured.
+ * pins, so the bundled sources are compiled instead. To save time, they are not optimized.
  */
-async function prepareRdkafkaAddon(
-  folder: string,
-  packageName: string,
-  benchmarkNode?: string,
-): Promise<string> {
+async function prepareRdkafkaAddon(folder: string, packageName: string): Promise<string> {
   requireCommands('make', 'cc', 'c++', 'python3')
-  const nodePrefix = dirname(dirname(benchmarkNode ?? process.execPath))
+  const nodePrefix = dirname(dirname(process.execPath))
   if (!existsSync(join(nodePrefix, 'include/node/node.h'))) {
     throw new Unavailable(`because the headers of Node are not in ${nodePrefix}/include`)
   }
   const installed = `node_modules/${packageName}`
   const files = [`${folder}/package.json`, `${folder}/package-lock.json`]
-  const isOptimized = benchmarkNode !== undefined
-  // An addon works only with the major version of Node that it was built for.
-  const build = isOptimized ? `-optimized-${(await mustRun(benchmarkNode, ['-v'])).trim()}` : ''
-  const directory = await cached(`${basename(folder)}${build}`, files, async (target) => {
+  const directory = await cached(basename(folder), files, async (target) => {
     await installPackages(files, target)
     const jobs = `--jobs=${availableParallelism()}`
     const sources = { cwd: join(target, installed, 'deps/librdkafka'), limitMs: COMPILE_LIMIT_MS }
-    const without = ['debug-symbols', 'curl', 'gssapi', 'lz4-ext']
-    if (!isOptimized) without.push('optimization')
+    const without = ['debug-symbols', 'curl', 'gssapi', 'lz4-ext', 'optimization']
     const features = ['--enable-ssl', ...without.map((name) => `--disable-${name}`)]
     await mustRun('./configure', ['--no-download', `--prefix=${target}`, ...features], sources)
     await mustRun('make', [jobs, 'libs'], sources)
@@ -341,7 +328,7 @@ async function prepareRdkafkaAddon(
       npm_config_nodedir: nodePrefix,
       BUILD_LIBRDKAFKA: '0',
       CXX: `c++ -I${target}/include/librdkafka`,
-      CXXFLAGS: isOptimized ? '-O2' : '-O0',
+      CXXFLAGS: '-O0',
       LDFLAGS: `-L${target}/lib -Wl,-rpath,${target}/lib`,
     }
     // `npm exec` puts npm's bundled node-gyp on the PATH.
@@ -357,13 +344,6 @@ export async function prepareNest(): Promise<string> {
     (name) => `engines/nest/${name}`,
   )
   return join(await cached('nest', files, (target) => installPackages(files, target)), 'copy.mjs')
-}
-
-/** Returns the directory that has BullMQ, and checks that Redis is installed. */
-export async function prepareBullMq(): Promise<string> {
-  requireCommands('redis-server')
-  const files = ['bullmq/package.json', 'bullmq/package-lock.json']
-  return await cached('bullmq', files, (target) => installPackages(files, target))
 }
 
 /** Returns the command of each driver in tools/compat/registry. */

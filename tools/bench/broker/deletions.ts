@@ -17,7 +17,7 @@ import { produceFrame, recordBatch, sampleValues } from '../../rig/frames.ts'
 import { prepareServer, sleep } from '../../rig/processes.ts'
 import { run as command } from '../../rig/toolchains.ts'
 import { makeTopic, sendAll, waitUntilWritable } from '../../rig/wire.ts'
-import type { LoadJob } from '../clients/load-job.ts'
+import { LARGE_BATCHES, LOAD } from '../clients/load-job.ts'
 import { PacedSender } from '../clients/paced-sender.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { runLoadProcess } from '../harness/measure.ts'
@@ -25,10 +25,8 @@ import { runLoadProcess } from '../harness/measure.ts'
 const WRITER = { name: 'writer', partitions: 1 }
 const LARGE = { name: 'large', partitions: 6 }
 const KEYED = { name: 'keyed', partitions: 1 }
-const KEYED_SEGMENT_BYTES = 800_000_000
-/** Each batch has 64 records of 10 KB, so the total is slightly more than one segment. */
-const KEYED_BATCHES = 1300
-const SMALL_COUNT = 1000
+/** A batch has 64 records of 10 KB, so the batches are slightly more than one segment. */
+const KEYED_SEGMENT_BYTES_PER_BATCH = 615_000
 const SEGMENT_BYTES = 10_000_000
 /** Check retention often, and delete expired segments immediately. */
 const PROPERTIES = {
@@ -37,14 +35,14 @@ const PROPERTIES = {
   'log.cleaner.backoff.ms': '1000',
 }
 const WAIT_LIMIT_MS = 180_000
-/** Time allowed for deleted files to be removed from the disk. */
-const AFTER_MS = 10_000
+/** `afterMs` is the time allowed for deleted files to be removed from the disk. */
+const FULL = { smallTopics: 1000, keyedBatches: 1300, afterMs: 10_000 }
+const SHORT = { smallTopics: 10, keyedBatches: 30, afterMs: 200 }
 const ZERO_UUID = 'AAAAAAAAAAAAAAAAAAAAAA'
 
-type Load = Omit<LoadJob, 'port' | 'topic' | 'seconds' | 'warmSeconds'>
-
-export async function deletionsBenchmark(context: BenchmarkContext, load: Load): Promise<Results> {
+export async function deletionsBenchmark(context: BenchmarkContext): Promise<Results> {
   const { options } = context.target
+  const { smallTopics, keyedBatches, afterMs } = context.isShort ? SHORT : FULL
   const properties = { ...options.properties, ...PROPERTIES }
   const server = await prepareServer({ ...options, properties })
   const deps = { network: realNetwork, clock: realClock }
@@ -54,8 +52,8 @@ export async function deletionsBenchmark(context: BenchmarkContext, load: Load):
   const remove = (names: readonly string[]) => removeTopics(client, names)
   const fill = async () => {
     await makeTopic(port, { ...LARGE, configs: { 'segment.bytes': String(SEGMENT_BYTES) } })
-    const seconds = context.seconds * 2
-    const job = { ...load, port, topic: LARGE.name, seconds, warmSeconds: 0 }
+    const seconds = context.isShort ? 0.2 : context.seconds * 2
+    const job = { ...LOAD, ...LARGE_BATCHES, port, topic: LARGE.name, seconds, warmSeconds: 0 }
     const run = await runLoadProcess(job, [server.pid])
     if (run.error !== undefined) throw new Error(run.error)
     // Flush the page cache, so that writeback of this data does not distort the measurement.
@@ -71,19 +69,19 @@ export async function deletionsBenchmark(context: BenchmarkContext, load: Load):
     const longest = async (run: () => Promise<unknown>) => {
       sender.take()
       await run()
-      await sleep(AFTER_MS)
+      await sleep(afterMs)
       return Math.max(...sender.take())
     }
     const alone = await longest(async () => {})
     const topic = await longest(() => remove([LARGE.name]))
-    const names = Array.from({ length: SMALL_COUNT }, (_, at) => `small-${at}`)
+    const names = Array.from({ length: smallTopics }, (_, at) => `small-${at}`)
     const created = await longest(() => createSmallTopics(client, port, names))
     const small = await longest(() => remove(names))
     await fill()
-    await sleep(AFTER_MS)
+    await sleep(afterMs)
     const retained = await longest(() => configure(client, LARGE.name, 'retention.bytes', '1'))
-    await fillKeyed(port)
-    await sleep(AFTER_MS)
+    await fillKeyed(port, keyedBatches)
+    await sleep(afterMs)
     const compacted = await longest(() => compact(client, server.dataDirectory))
     const segment = await longest(() => remove([KEYED.name]))
     await sender.stop(WAIT_LIMIT_MS)
@@ -91,8 +89,8 @@ export async function deletionsBenchmark(context: BenchmarkContext, load: Load):
       'deleted MB': megabytes,
       'alone ms': alone,
       'topic ms': topic,
-      '1,000 made ms': created,
-      '1,000 deleted ms': small,
+      'small topics created ms': created,
+      'small topics deleted ms': small,
       'retention ms': retained,
       'compaction ms': compacted,
       'large segment ms': segment,
@@ -137,10 +135,11 @@ async function configure(
 }
 
 /** One key in ten is a duplicate, so compaction has to rewrite most of the segment. */
-async function fillKeyed(port: number): Promise<void> {
-  await makeTopic(port, { ...KEYED, configs: { 'segment.bytes': String(KEYED_SEGMENT_BYTES) } })
+async function fillKeyed(port: number, batches: number): Promise<void> {
+  const segmentBytes = batches * KEYED_SEGMENT_BYTES_PER_BATCH
+  await makeTopic(port, { ...KEYED, configs: { 'segment.bytes': String(segmentBytes) } })
   const values = sampleValues(64, 10_000)
-  for (let at = 0; at < KEYED_BATCHES; at++) {
+  for (let at = 0; at < batches; at++) {
     const keys = values.map((_, i) => Buffer.from(at % 10 === 0 ? `${i}` : `${at} ${i}`))
     const frame = produceFrame(KEYED.name, 0, recordBatch({ values, keys }), 1)
     if ((await sendAll(port, [frame])).length > 0) throw new Error('a batch was rejected')

@@ -29,14 +29,6 @@ const WORKLOADS: readonly Workload[] = [
     perSecond: 8,
   },
   { kind: 'groups', count: 1e6, partitions: 12, concurrency: 64, lanes: 64, perSecond: 100 },
-  {
-    kind: 'transactional-ids',
-    count: 3e6,
-    partitions: 1,
-    concurrency: 64,
-    lanes: 64,
-    perSecond: 100,
-  },
   { kind: 'topics', count: 5000, partitions: 12, concurrency: 1, lanes: 1, perSecond: 1 },
 ]
 
@@ -44,10 +36,9 @@ const WORKLOADS: readonly Workload[] = [
 const HEAP_MB = 512
 const SAMPLE_MS = 15_000
 const POLL_MS = 100
-/** The time for which the killed node stays down. Kafka needs 9 s to notice. */
-const DOWN_MS = 15_000
-const SETTLE_MS = 3000
-const STEADY_MS = 120_000
+/** `downMs` is the time for which the killed node stays down. Kafka needs 9 s to notice. */
+const FULL = { scale: 1, settleMs: 3000, steadyMs: 120_000, downMs: 15_000 }
+const SHORT = { scale: 0.0005, settleMs: 200, steadyMs: 1000, downMs: 500 }
 const RECOVERY_LIMIT_MS = 180_000
 /** The peak is also reached if no application has finished for this long. */
 const STALL_LIMIT_MS = 20 * 60_000
@@ -67,6 +58,7 @@ function withHeap(options: ServerOptions, heapMb: number): ServerOptions {
 
 class ChurnRun {
   readonly #group: ServerGroup
+  readonly #times: typeof FULL
   readonly #service: Service
   readonly #watch: NodeWatch
   readonly #startMs = performance.now()
@@ -75,8 +67,9 @@ class ChurnRun {
   #counts: ChurnCounts = { accepted: 0, rejected: 0, longestMs: 0, errors: {} }
   #generator: ChildProcess | undefined
 
-  constructor(group: ServerGroup) {
+  constructor(group: ServerGroup, times: typeof FULL) {
     this.#group = group
+    this.#times = times
     this.#service = new Service(group.bootstrap.split(','))
     this.#watch = new NodeWatch(group.nodes, (line) => this.#report(line))
   }
@@ -97,7 +90,7 @@ class ChurnRun {
       this.#watch.check()
       if (this.#watch.dead.size === 0) continue
       // The other nodes hold the same state, so they may be about to die too.
-      await sleep(SETTLE_MS)
+      await sleep(this.#times.settleMs)
       break
     }
     await this.#sample()
@@ -146,10 +139,10 @@ class ChurnRun {
   }
 
   async #holdPeak(): Promise<void> {
-    await sleep(SETTLE_MS)
+    await sleep(this.#times.settleMs)
     this.#service.measure()
-    await sleep(STEADY_MS)
-    this.#noteLatency('at the peak')
+    await sleep(this.#times.steadyMs)
+    this.#noteLatency('at the steady rate')
   }
 
   #noteLatency(when: string): void {
@@ -173,12 +166,12 @@ class ChurnRun {
 
   async #failOver(): Promise<void> {
     const victim = this.#group.nodes[0]!
-    await sleep(SETTLE_MS)
+    await sleep(this.#times.settleMs)
     this.#service.traffic.takePauseMs()
     this.#report('killing node 1')
     this.#watch.victim = victim
     await victim.kill()
-    await sleep(DOWN_MS)
+    await sleep(this.#times.downMs)
     await this.#sample()
     const startMs = performance.now()
     await victim.launch()
@@ -192,7 +185,7 @@ class ChurnRun {
     } catch (error) {
       this.#report(`node 1 did not recover: ${error}`)
     }
-    await sleep(SETTLE_MS)
+    await sleep(this.#times.settleMs)
     this.#results['failover: longest pause of the service ms'] = this.#service.traffic.takePauseMs()
   }
 
@@ -231,13 +224,15 @@ class ChurnRun {
   }
 }
 
-async function run({ target, churn = {} }: BenchmarkContext, workload: Workload): Promise<Results> {
-  const { scale = 1, heapMb = HEAP_MB, concurrency = workload.concurrency } = churn
+async function run(context: BenchmarkContext, workload: Workload): Promise<Results> {
+  const { target, churn = {}, isShort } = context
+  const size = isShort ? SHORT : FULL
+  const { scale = size.scale, heapMb = HEAP_MB, concurrency = workload.concurrency } = churn
   const options = { ...withHeap(target.options, heapMb), readyTimeoutMs: RECOVERY_LIMIT_MS }
   const group = await ServerGroup.prepare({ ...options, count: 3 })
   try {
     await group.start()
-    const churnRun = new ChurnRun(group)
+    const churnRun = new ChurnRun(group, size)
     const count = Math.ceil(workload.count * scale)
     return await churnRun
       .measure({ ...workload, count, concurrency })
@@ -250,9 +245,6 @@ async function run({ target, churn = {} }: BenchmarkContext, workload: Workload)
 
 export const CHURN_BENCHMARKS: readonly Benchmark[] = WORKLOADS.map((workload) => ({
   name: `churn-${workload.kind}`,
-  startsOwnServers: true,
-  runs: 1,
-  inShort: false,
   needsName: true,
   run: (context) => run(context, workload),
 }))

@@ -2,11 +2,9 @@
 import type { Codec } from '../../../base/wire/batch/compression.ts'
 
 export interface LoadJob {
-  /** `fetch` reads one partition per request; `consume` reads all partitions in each request. */
-  kind: 'produce' | 'fetch' | 'consume'
+  /** `consume` reads all partitions in each request. */
+  kind: 'produce' | 'consume'
   port: number
-  /** Path of a CA certificate. If set, connections use TLS with a fixed cipher suite. */
-  authority?: string
   topic: string
   partitions: number
   connections: number
@@ -18,8 +16,6 @@ export interface LoadJob {
   valueBytes: number
   /** Send JSON documents of about 200 bytes instead of values of `valueBytes`. */
   isJson?: boolean
-  /** Each value starts with this schema ID, in Confluent's wire format. */
-  schemaId?: number
   codec: Codec
   /** LZ4 with franz-go's blocks of 4 MB, instead of the 64 KB of Java and librdkafka. */
   isOneBlock?: boolean
@@ -46,6 +42,9 @@ export const LOAD: Omit<LoadJob, 'port' | 'topic' | 'seconds' | 'warmSeconds'> =
   toOffset: 0,
   isOnce: false,
 }
+
+/** Batches of 64 KB, with a connection for each of six partitions. */
+export const LARGE_BATCHES = { recordCount: 64, valueBytes: 1000, partitions: 6, connections: 6 }
 
 export interface LoadResult {
   requests: number

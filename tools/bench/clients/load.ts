@@ -4,29 +4,18 @@
  * Responses on a connection arrive in request order, so a queue of send times is enough to compute
  * latencies.
  */
-import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
-import { connect as connectByTls, createSecureContext, type SecureContext } from 'node:tls'
-import {
-  CORRELATION_POSITION,
-  fetchFrame,
-  parseFetchResponse,
-  produceError,
-  produceFrame,
-} from '../../rig/frames.ts'
+import { CORRELATION_POSITION, produceError, produceFrame } from '../../rig/frames.ts'
 import { Consumer } from './consumer.ts'
 import type { LoadJob, LoadResult } from './load-job.ts'
 import { sampleBatch } from './sample-batches.ts'
 
 const HEAD_BYTES = 256
 const SAMPLES_MAX = 4_000_000
-/** The per-partition fetch size for `fetch`. */
-const FETCH_PARTITION_BYTES = 1024 * 1024
 
 /** The prebuilt request for one partition. */
 interface Target {
   frame: Buffer
-  offsetPosition: number
   offset: number
   batchBytes: number
 }
@@ -81,28 +70,12 @@ class Load {
 function buildTargets(job: LoadJob): Target[] {
   const batch = sampleBatch(job)
   return Array.from({ length: job.partitions }, (_, partition) => {
-    const offset = job.fromOffset
-    const batchBytes = batch.length
-    if (job.kind === 'produce') {
-      const frame = produceFrame(job.topic, partition, batch, job.acks)
-      return { frame, offsetPosition: 0, offset, batchBytes }
-    }
-    const { frame, offsetPosition } = fetchFrame(job.topic, partition, FETCH_PARTITION_BYTES)
-    return { frame, offsetPosition, offset, batchBytes }
+    const frame = produceFrame(job.topic, partition, batch, job.acks)
+    return { frame, offset: job.fromOffset, batchBytes: batch.length }
   })
 }
 
-const TLS = { minVersion: 'TLSv1.3', ciphers: 'TLS_AES_256_GCM_SHA384' } as const
-let secureContext: SecureContext | undefined
-
-function open({ port, authority }: LoadJob): Socket {
-  if (authority === undefined) return connect({ port, host: '127.0.0.1', noDelay: true })
-  secureContext ??= createSecureContext({ ...TLS, ca: readFileSync(authority) })
-  const socket = connectByTls({ port, host: '127.0.0.1', secureContext })
-  return socket.setNoDelay(true)
-}
-
-/** One connection: keeps `inFlight` requests outstanding, over the partitions it is given. */
+/** One producer: keeps `inFlight` requests outstanding, over the partitions it is given. */
 class Connection {
   readonly #load: Load
   readonly #targets: Target[]
@@ -119,7 +92,7 @@ class Connection {
   constructor(load: Load, targets: Target[]) {
     this.#load = load
     this.#targets = targets
-    this.#socket = open(load.job)
+    this.#socket = connect({ port: load.job.port, host: '127.0.0.1', noDelay: true })
     this.#socket.on('data', (chunk: Buffer) => this.#receive(chunk))
     this.#socket.on('error', (error) => load.fail(String(error)))
     this.#socket.on('close', () => {
@@ -141,12 +114,7 @@ class Connection {
     target.frame.writeInt32BE(this.#correlation++, CORRELATION_POSITION)
     this.#sentAtMs.push(performance.now())
     this.#sentTo.push(target)
-    if (this.#load.job.kind === 'produce') {
-      this.#socket.write(target.frame)
-    } else {
-      target.frame.writeBigInt64BE(BigInt(target.offset), target.offsetPosition)
-      this.#socket.write(Buffer.from(target.frame))
-    }
+    this.#socket.write(target.frame)
   }
 
   #receive(chunk: Buffer): void {
@@ -177,7 +145,6 @@ class Connection {
   }
 
   #onResponse(): void {
-    const sizeBytes = this.#frameLength
     this.#frameLength = -1
     this.#headLength = 0
     this.#seen = 0
@@ -185,36 +152,19 @@ class Connection {
     const latencyMs = nowMs - this.#sentAtMs.shift()!
     const target = this.#sentTo.shift()!
     this.#load.lastResponseMs = nowMs
-    if (this.#load.job.kind === 'produce') {
-      const { error } = produceError(this.#head, 0)
-      if (error === 0) this.#load.record(latencyMs, target.batchBytes)
-      else this.#load.fail(`Produce failed with error code ${error}`)
-      if (this.#load.job.isOnce) this.#advance(target, this.#load.job.recordCount)
-    } else {
-      this.#fetched(target, sizeBytes, latencyMs)
-    }
+    const { error } = produceError(this.#head, 0)
+    if (error === 0) this.#load.record(latencyMs, target.batchBytes)
+    else this.#load.fail(`Produce failed with error code ${error}`)
+    if (this.#load.job.isOnce) this.#advance(target)
     this.#send()
   }
 
-  /** All batches have the same size, so the size of the response determines the next offset. */
-  #fetched(target: Target, sizeBytes: number, latencyMs: number): void {
+  #advance(target: Target): void {
     const { job } = this.#load
-    const { error, recordBytes } = parseFetchResponse(this.#head, 0)
-    if (error !== 0) {
-      this.#load.fail(`Fetch failed with error code ${error}`)
-      return
-    }
-    this.#load.record(latencyMs, sizeBytes)
-    this.#advance(target, Math.floor(recordBytes / target.batchBytes) * job.recordCount)
-  }
-
-  #advance(target: Target, records: number): void {
-    const { job } = this.#load
-    target.offset += records
+    target.offset += job.recordCount
     if (target.offset < job.toOffset) return
-    target.offset = job.fromOffset
     const at = this.#targets.indexOf(target)
-    if (!job.isOnce || at === -1) return
+    if (at === -1) return
     this.#targets.splice(at, 1)
     this.#load.partitionDone()
   }

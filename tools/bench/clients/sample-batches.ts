@@ -2,7 +2,6 @@
 import { execFileSync } from 'node:child_process'
 import { CODECS, type Codec, canCompress, compress } from '../../../base/wire/batch/compression.ts'
 import { compressLz4 } from '../../../base/wire/batch/portable-blocks.ts'
-import { idFrame } from '../../../libraries/schemas/framing.ts'
 import { recordBatch, sampleValues } from '../../rig/frames.ts'
 import type { LoadJob } from './load-job.ts'
 
@@ -10,7 +9,6 @@ export function sampleBatch(job: LoadJob): Buffer {
   const { codec, recordCount, valueBytes } = job
   const values =
     job.isJson === true ? jsonValues(recordCount) : sampleValues(recordCount, valueBytes)
-  for (const value of job.schemaId === undefined ? [] : values) idFrame(job.schemaId!).copy(value)
   if (codec === 'none') return recordBatch({ values })
   const apply = (records: Buffer) =>
     job.isOneBlock ? oneLz4Block(records) : compressed(codec, records)

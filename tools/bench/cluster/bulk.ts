@@ -8,10 +8,10 @@ import { ServerGroup } from '../../rig/server-group.ts'
 import { LOAD } from '../clients/load-job.ts'
 import { quantile } from '../clients/paced-sender.ts'
 import { sampleBatch } from '../clients/sample-batches.ts'
-import { alternating, type Benchmark, casesOf, type Results } from '../harness/benchmark.ts'
+import { type Benchmark, casesOf, type Results } from '../harness/benchmark.ts'
 import { runLoadProcess } from '../harness/measure.ts'
 import { watchStalls } from '../harness/stalls.ts'
-import { FRESH_WARM_SECONDS, usageOf, warmUp } from '../harness/warm-up.ts'
+import { usageOf, warmUpServers } from '../harness/warm-up.ts'
 import { makeReplicatedTopic } from './failover.ts'
 
 /** Partitions and connections are those of each node. */
@@ -72,13 +72,12 @@ export const BULK_BENCHMARKS: readonly Benchmark[] = [
     { ...BACKFILL, codec: 'none', recordCount: 3500 },
   ]),
   flood(200),
-  flood(2000),
 ]
 
 /** Each run has a new node, because the sockets of the last one would still be full. */
 function flood(connections: number): Benchmark {
   const shape = { ...FLOOD, connections, inFlight: Math.ceil(1000 / connections) }
-  return alternating({
+  return {
     name: `flood-${connections}`,
     prepare: async ({ target: { options }, seconds }) => ({
       async measure() {
@@ -92,25 +91,25 @@ function flood(connections: number): Benchmark {
       },
       async close() {},
     }),
-  })
+  }
 }
 
 /** The shapes differ only in their batches. */
 function bulk(name: string, shapes: readonly BulkShape[]): Benchmark {
   const shape = shapes[0]!
   const cases = shapes.map((one) => [one.isOneBlock ? 'lz4 in one block' : one.codec, one] as const)
-  return alternating({
+  return {
     name,
-    prepare: async ({ target: { options }, seconds }) => {
+    prepare: async (context) => {
+      const { seconds, isShort } = context
+      const { options } = context.target
       const properties = { ...options.properties, ...PROPERTIES }
       const group = await ServerGroup.start({ ...options, properties, count: shape.nodes })
       const measure = (time: number) => casesOf(cases, (one) => measureBulk(group, one, time))
       try {
         await createBulkTopics(group, shape, options.peer === 'odradek')
-        const usage = usageOf(group.nodes.map(({ pid }) => pid))
-        await warmUp(usage, FRESH_WARM_SECONDS[options.peer], (time) =>
-          measure(time / cases.length),
-        )
+        const pids = group.nodes.map(({ pid }) => pid)
+        if (!isShort) await warmUpServers(context, pids, (time) => measure(time / cases.length))
       } catch (error) {
         await group.remove()
         throw error
@@ -121,7 +120,7 @@ function bulk(name: string, shapes: readonly BulkShape[]): Benchmark {
         close: () => group.remove(),
       }
     },
-  })
+  }
 }
 
 /** Each node leads one bulk topic. With acks=1, nothing is fsynced. */

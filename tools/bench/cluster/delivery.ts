@@ -5,7 +5,6 @@
 
 import { DeliveryClient, type Workload } from '../clients/delivery-client.ts'
 import {
-  alternating,
   type Benchmark,
   type BenchmarkContext,
   casesOf,
@@ -13,8 +12,8 @@ import {
   type Results,
 } from '../harness/benchmark.ts'
 import { watchStalls } from '../harness/stalls.ts'
-import { STEP_SECONDS, usageOf, warmUp } from '../harness/warm-up.ts'
-import { deleteTopic, startWarmedUp } from './keyed.ts'
+import { warmUpServers } from '../harness/warm-up.ts'
+import { deleteTopic, sharedCluster } from './keyed.ts'
 
 const RESUME_SECONDS = 5
 
@@ -28,7 +27,7 @@ async function prepare(
   workload: RatedWorkload,
   context: BenchmarkContext,
 ): Promise<Prepared> {
-  const group = await context.target.sharedCluster(() => startWarmedUp(context))
+  const group = await sharedCluster(context)
   const client = await DeliveryClient.start(group, topic, workload)
   const measure = async (rate: number): Promise<Results> => {
     const stalls = await watchStalls(group)
@@ -37,10 +36,10 @@ async function prepare(
   const { rates } = workload
   const rate = rates[rates.length >> 1]!
   const cases = rates.map((one) => [`${one}/s`, one] as const)
-  const usage = usageOf(group.nodes.map(({ pid }) => pid))
-  await warmUp(usage, STEP_SECONDS, (seconds) => client.send(rate, seconds))
+  const pids = group.nodes.map(({ pid }) => pid)
+  await warmUpServers(context, pids, (seconds) => client.send(rate, seconds))
   return {
-    resume: () => client.send(rate, RESUME_SECONDS),
+    resume: () => client.send(rate, Math.min(context.seconds, RESUME_SECONDS)),
     measure: () => casesOf(cases, measure),
     async close() {
       await client.close()
@@ -49,35 +48,30 @@ async function prepare(
   }
 }
 
-const SINGLE = { partitions: 12, rates: [100], producers: 1, lingerMs: 0, groups: 1, members: 1 }
-const LINGERING = { ...SINGLE, producers: 2, lingerMs: 5 }
-const PIPELINE = {
-  ...LINGERING,
-  partitions: 100,
-  rates: [1500, 3000, 6000, 12_000],
-  groups: 2,
-  members: 2,
-}
-
 const WORKLOADS: Readonly<Record<string, RatedWorkload>> = {
-  'delivery-quiet': { ...SINGLE, producers: 2, members: 2 },
   'delivery-services': {
-    ...SINGLE,
+    partitions: 12,
     rates: [100, 300, 1000, 3000],
     producers: 20,
+    lingerMs: 0,
     groups: 3,
     members: 3,
     commitsEachPoll: true,
   },
-  'delivery-fan-out': { ...LINGERING, rates: [100, 300, 1000], groups: 20 },
-  'delivery-pipeline': PIPELINE,
-  'delivery-12p': SINGLE,
-  'delivery-5000p': { ...SINGLE, partitions: 5000 },
+  'delivery-pipeline': {
+    partitions: 100,
+    rates: [1500, 3000, 6000, 12_000],
+    producers: 2,
+    lingerMs: 5,
+    groups: 2,
+    members: 2,
+  },
 }
 
 export const DELIVERY_BENCHMARKS: readonly Benchmark[] = Object.entries(WORKLOADS).map(
   ([name, workload]) => ({
-    ...alternating({ name, prepare: (context) => prepare(name, workload, context) }),
+    name,
     usesSharedCluster: true,
+    prepare: (context) => prepare(name, workload, context),
   }),
 )

@@ -6,16 +6,15 @@
 
 import { realClock } from '../../../base/real/clock.ts'
 import { realNetwork } from '../../../base/real/network.ts'
-import { until } from '../../../base/testing/until.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
-import { Cluster, type ClusterOptions } from '../../../libraries/client/cluster.ts'
+import { Cluster } from '../../../libraries/client/cluster.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { NumberedWriter } from '../../rig/numbered-writer.ts'
 import { type ServerProcess, sleep } from '../../rig/processes.ts'
 import { ServerGroup, waitUntilInSync } from '../../rig/server-group.ts'
-import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
+import type { Benchmark, BenchmarkContext, Results } from '../harness/benchmark.ts'
 
-export type Fault = 'kill' | 'stop' | 'restart'
+type Fault = 'kill' | 'stop' | 'restart'
 
 const NODES = 3
 const TOPIC = 'failover'
@@ -41,7 +40,7 @@ function startWriter(cluster: Cluster, target: { partition: number }): NumberedW
 }
 
 /** The id of the node that leads the Raft group. */
-export async function controllerOf(group: ServerGroup): Promise<number> {
+async function controllerOf(group: ServerGroup): Promise<number> {
   const response = await fetch(`http://127.0.0.1:${group.nodes[0]!.ports.http}/api/v1/quorum`, {
     signal: AbortSignal.timeout(OBSERVER_TIMEOUT_MS),
   })
@@ -186,11 +185,13 @@ async function faults(group: ServerGroup, fault: Fault, count: number): Promise<
   return outcomes
 }
 
-export async function failoverBenchmark(
+/** Returns no results for Kafka, because the controller is looked up in Odradek's HTTP API. */
+async function failoverBenchmark(
   { target }: BenchmarkContext,
   fault: Fault,
   count: number,
 ): Promise<Results> {
+  if (target.options.peer === 'kafka') return {}
   const group = await ServerGroup.start({ ...target.options, count: NODES })
   let outcomes: Outcome[]
   try {
@@ -214,40 +215,13 @@ export async function failoverBenchmark(
   }
 }
 
-/** Returns false if no broker is reachable or the partition has no leader yet. */
-async function sendsOne(options: ClusterOptions): Promise<boolean> {
-  const cluster = new Cluster({ network: realNetwork, clock: realClock }, options)
-  try {
-    await new Producer(cluster).send(TOPIC, [{ value: Buffer.from('first') }])
-    return true
-  } catch {
-    return false
-  } finally {
-    await cluster.close()
-  }
-}
+const DEFAULT_FAULTS: readonly (readonly [Fault, number])[] = [
+  ['kill', 20],
+  ['stop', 10],
+  ['restart', 10],
+]
 
-/** Measures the time from launching three nodes to the first fully replicated record. */
-export async function groupStartBenchmark({ target }: BenchmarkContext): Promise<Results> {
-  const group = await ServerGroup.prepare({ ...target.options, count: NODES })
-  const options = {
-    bootstrap: group.nodes.map((node) => node.bootstrap),
-    clientId: 'start',
-    timeoutMs: 2000,
-  }
-  const first = async (): Promise<number> => {
-    const beganMs = performance.now()
-    await Promise.all(group.nodes.map((node) => node.launch()))
-    const limits = { timeoutMs: WAIT_LIMIT_MS, intervalMs: 5 }
-    await until('a record is acknowledged', () => sendsOne(options), limits)
-    return (performance.now() - beganMs) / 1000
-  }
-  try {
-    await Promise.all(group.nodes.map((node) => node.format()))
-    const fresh = await first()
-    await group.stop()
-    return { 'fresh s': fresh, 'restart s': await first() }
-  } finally {
-    await group.remove()
-  }
-}
+export const FAILOVER_BENCHMARKS: readonly Benchmark[] = DEFAULT_FAULTS.map(([fault, count]) => ({
+  name: `failover-${fault}`,
+  run: (context) => failoverBenchmark(context, fault, context.faults ?? count),
+}))

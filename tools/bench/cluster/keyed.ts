@@ -9,29 +9,14 @@ import { readdirSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { until } from '../../../base/testing/until.ts'
 import { connect } from '../../../libraries/client/client.ts'
-import type { ServerGroup } from '../../rig/server-group.ts'
+import { ServerGroup } from '../../rig/server-group.ts'
 import { prepareGo } from '../../rig/toolchains.ts'
-import {
-  alternating,
-  type Benchmark,
-  type BenchmarkContext,
-  type Prepared,
-  type Results,
-} from '../harness/benchmark.ts'
+import type { Benchmark, BenchmarkContext, Prepared, Results } from '../harness/benchmark.ts'
 import { cpuSeconds, peakResidentBytes } from '../harness/measure.ts'
 import { watchStalls } from '../harness/stalls.ts'
-import { startWithScram } from '../harness/tls-server.ts'
-import {
-  compilingShare,
-  FRESH_WARM_SECONDS,
-  STEP_SECONDS,
-  usageOf,
-  warmUp,
-} from '../harness/warm-up.ts'
+import { compilingShare, usageOf, warmUpServers } from '../harness/warm-up.ts'
 import { makeReplicatedTopic } from './failover.ts'
 
-/** A new topic is loaded for at least this long, because its first writes create files. */
-const TOPIC_WARM_SECONDS = STEP_SECONDS
 const DELETION_LIMIT_MS = 600_000
 /** At the workload's rate, this stays within the topic's retention. */
 const BACKLOG_SECONDS = 15
@@ -40,12 +25,9 @@ interface Workload {
   readonly partitions: number
   /** Records per second. Without it, the producer sends as fast as it can. */
   readonly rate?: number
-  /** With a codec, the values are JSON. Otherwise they are random bytes. */
-  readonly codec?: string
   /** Measures a consumer of the records that the producer has left. */
   readonly isConsumed?: boolean
-  /** Topic settings that only Odradek gets. */
-  readonly configs?: Readonly<Record<string, string>>
+  /** Topic settings that only Kafka gets. */
   readonly kafkaConfigs?: Readonly<Record<string, string>>
 }
 
@@ -57,7 +39,7 @@ interface Load extends Workload {
   readonly records?: number
 }
 
-export async function load(group: ServerGroup, job: Load): Promise<Results> {
+async function load(group: ServerGroup, job: Load): Promise<Results> {
   const stalls = await watchStalls(group)
   const command = job.records === undefined ? 'load' : 'reread'
   const child = spawn(await prepareGo(), [command, JSON.stringify(job)], {
@@ -93,16 +75,12 @@ export async function load(group: ServerGroup, job: Load): Promise<Results> {
   return { ...results, ...(await stalls()) }
 }
 
-function warmUpWith(group: ServerGroup, job: Load): Promise<void> {
-  const usage = usageOf(group.nodes.map(({ pid }) => pid))
-  return warmUp(usage, job.seconds, (seconds) => load(group, { ...job, seconds }))
-}
-
 /** Creates a topic whose segments roll and are deleted, so that the page cache stops growing. */
 async function createTopic(
   group: ServerGroup,
   topic: string,
-  { partitions, configs }: Workload,
+  partitions: number,
+  configs: Readonly<Record<string, string>> = {},
 ): Promise<void> {
   const bytes = String(Math.max(2 ** 20, Math.floor(2 ** 29 / partitions)))
   await makeReplicatedTopic(group, topic, {
@@ -126,21 +104,11 @@ export async function deleteTopic(group: ServerGroup, topic: string): Promise<vo
   })
 }
 
-export async function startWarmedUp({ target }: BenchmarkContext): Promise<ServerGroup> {
+/** Returns the three nodes that consecutive keyed and delivery benchmarks share. */
+export function sharedCluster({ target }: BenchmarkContext): Promise<ServerGroup> {
   // By default, deleted files would stay for a minute, and load the disk during the peer's run.
   const properties = { ...target.options.properties, 'log.segment.delete.delay.ms': '1000' }
-  const group = await startWithScram({ ...target.options, properties })
-  const job = { topic: 'warm-up', partitions: 100, warmSeconds: 0 }
-  try {
-    await createTopic(group, job.topic, job)
-    // Each benchmark then waits for the compilers under its own load.
-    await load(group, { ...job, seconds: FRESH_WARM_SECONDS[target.options.peer] })
-    await deleteTopic(group, job.topic)
-  } catch (error) {
-    await group.remove()
-    throw error
-  }
-  return group
+  return target.sharedCluster(() => ServerGroup.start({ ...target.options, properties, count: 3 }))
 }
 
 async function prepare(
@@ -148,16 +116,17 @@ async function prepare(
   workload: Workload,
   context: BenchmarkContext,
 ): Promise<Prepared> {
-  const { seconds, warmSeconds, target } = context
-  const group = await target.sharedCluster(() => startWarmedUp(context))
-  const configs = (target.options.peer === 'kafka' ? workload.kafkaConfigs : workload.configs) ?? {}
-  await createTopic(group, topic, { ...workload, configs })
-  let job: Load = { ...workload, topic, seconds: TOPIC_WARM_SECONDS, warmSeconds: 0 }
+  const { seconds, warmSeconds, isShort, target } = context
+  const group = await sharedCluster(context)
+  const configs = target.options.peer === 'kafka' ? workload.kafkaConfigs : {}
+  await createTopic(group, topic, workload.partitions, configs)
+  let job: Load = { ...workload, topic, seconds: isShort ? 1 : BACKLOG_SECONDS, warmSeconds: 0 }
   if (workload.isConsumed) {
-    const written = await load(group, { ...job, seconds: BACKLOG_SECONDS })
-    job = { ...job, records: Math.floor(written['records/s']! * BACKLOG_SECONDS) }
+    const written = await load(group, job)
+    job = { ...job, records: Math.floor(written['records/s']! * job.seconds) }
   }
-  await warmUpWith(group, job)
+  const pids = group.nodes.map(({ pid }) => pid)
+  await warmUpServers(context, pids, (seconds) => load(group, { ...job, seconds }))
   return {
     resume: () => load(group, { ...job, seconds: Math.min(seconds, 5) }),
     measure: () => load(group, { ...job, seconds, warmSeconds }),
@@ -165,24 +134,16 @@ async function prepare(
   }
 }
 
-const UNSYNCED = { flush: 'none' }
 const WORKLOADS: Readonly<Record<string, Workload>> = {
   'keyed-max-100p': { partitions: 100 },
   'keyed-consume-100p': { partitions: 100, rate: 20_000, isConsumed: true },
-  'keyed-unsynced-max-100p': { partitions: 100, configs: UNSYNCED },
   'keyed-synced-max-100p': { partitions: 100, kafkaConfigs: { 'flush.messages': '1' } },
-  ...Object.fromEntries(
-    ['gzip', 'snappy', 'lz4', 'zstd'].map((codec) => [
-      `keyed-${codec}`,
-      { partitions: 6, rate: 20_000, codec },
-    ]),
-  ),
-  'keyed-max-1000p': { partitions: 1000 },
 }
 
 export const KEYED_BENCHMARKS: readonly Benchmark[] = Object.entries(WORKLOADS).map(
   ([name, workload]) => ({
-    ...alternating({ name, prepare: (context) => prepare(name, workload, context) }),
+    name,
     usesSharedCluster: true,
+    prepare: (context) => prepare(name, workload, context),
   }),
 )

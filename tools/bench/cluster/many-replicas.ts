@@ -3,20 +3,19 @@
  * to each, restarting a node, and deleting them. Also reports the longest event loop stall, how
  * often a broker was fenced, and the leader balance.
  */
-import { existsSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { readFileSync } from 'node:fs'
 import { realClock } from '../../../base/real/clock.ts'
 import { realNetwork } from '../../../base/real/network.ts'
 import { until } from '../../../base/testing/until.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
 import { produceFrame, recordBatch } from '../../rig/frames.ts'
-import { type ServerProcess, sleep } from '../../rig/processes.ts'
+import { sleep } from '../../rig/processes.ts'
 import { ServerGroup, waitUntilInSync } from '../../rig/server-group.ts'
 import { sendAll } from '../../rig/wire.ts'
 import { removeTopics } from '../broker/deletions.ts'
-import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
+import { type BenchmarkContext, labeled, type Results } from '../harness/benchmark.ts'
+import { stepEnvironmentOf, stepsBetween } from '../harness/steps.ts'
 
 const NODES = 3
 /** Kafka rejects a request that generates more than 10,000 metadata records. */
@@ -26,53 +25,37 @@ const POLL_MS = 100
 /** Time for busy nodes to finish the work that follows a change. */
 const SETTLE_MS = 3000
 
-/** With `--import`, the thread pool starts before the node's entry point can set its size. */
-const ENVIRONMENT = { UV_THREADPOOL_SIZE: '16' }
-const loopFileOf = (directory: string) => join(directory, 'loop-delay.txt')
-
-export interface Shape {
-  readonly topics: number
-  /** Partitions per topic. */
-  readonly partitions: number
-}
+const TOPICS = 100
+const PARTITIONS_PER_TOPIC = 100
 
 interface Topics {
   readonly names: readonly string[]
   readonly partitions: number
 }
 
-export async function manyReplicasBenchmark(
-  { target }: BenchmarkContext,
-  shape: Shape,
-): Promise<Results> {
+export async function manyReplicasBenchmark(context: BenchmarkContext): Promise<Results> {
+  const { target, isShort } = context
   const isOurs = target.options.peer === 'odradek'
   const group = await ServerGroup.start({
     ...target.options,
     count: NODES,
     readyTimeoutMs: WAIT_LIMIT_MS,
-    ...(isOurs && {
-      runtimeArguments: [
-        '--import',
-        fileURLToPath(new URL('../harness/loop-delay.js', import.meta.url)),
-      ],
-      environment: ENVIRONMENT,
-      environmentOf: (directory: string) => ({ LOOP_DELAY_FILE: loopFileOf(directory) }),
-    }),
+    ...(isOurs && { environmentOf: stepEnvironmentOf }),
   })
   const bootstrap = group.nodes.map((node) => node.bootstrap)
   const deps = { network: realNetwork, clock: realClock }
   const observer = new Cluster(deps, { bootstrap, clientId: 'bench', timeoutMs: WAIT_LIMIT_MS })
   try {
-    return await measure(group, observer, shape)
+    return await measure(group, observer, isShort ? 1 : TOPICS)
   } finally {
     await observer.close()
     await group.remove()
   }
 }
 
-async function measure(group: ServerGroup, observer: Cluster, shape: Shape): Promise<Results> {
-  const names = Array.from({ length: shape.topics }, (_, at) => `many-${at}`)
-  const topics = { names, partitions: shape.partitions }
+async function measure(group: ServerGroup, observer: Cluster, count: number): Promise<Results> {
+  const names = Array.from({ length: count }, (_, at) => `many-${at}`)
+  const topics = { names, partitions: PARTITIONS_PER_TOPIC }
   const [, , last] = group.nodes
   await sleep(SETTLE_MS)
   const startedAtMs = Date.now()
@@ -94,15 +77,18 @@ async function measure(group: ServerGroup, observer: Cluster, shape: Shape): Pro
   await sleep(SETTLE_MS)
   await removeTopics(observer, names)
   await sleep(SETTLE_MS)
+  const directories = group.nodes.map(({ directory }) => directory)
+  const steps = (label: string, fromMs: number, untilMs?: number) =>
+    last!.peer === 'odradek' && labeled(label, stepsBetween(directories, fromMs, untilMs))
   return {
     'created s': createdS,
     'written s': writtenS,
     'stop s': stopS,
     'return s': returnS,
-    'held created ms': longestOf(group.nodes, startedAtMs, createdAtMs),
-    'held written ms': longestOf(group.nodes, createdAtMs, writtenAtMs),
-    'held later ms': longestOf(group.nodes, writtenAtMs, returnedAtMs),
-    'held deleted ms': longestOf(group.nodes, returnedAtMs, Date.now()),
+    ...steps('creating', startedAtMs, createdAtMs),
+    ...steps('writing', createdAtMs, writtenAtMs),
+    ...steps('restarting', writtenAtMs, returnedAtMs),
+    ...steps('deleting', returnedAtMs),
     fenced,
     'led by one at most': Math.max(...led),
   }
@@ -177,16 +163,4 @@ async function writeToEach(group: ServerGroup, observer: Cluster, topics: Topics
 function countFences(group: ServerGroup): number {
   const logs = group.nodes.map(({ logFile }) => readFileSync(logFile, 'utf8'))
   return logs.join('').split('controller.broker_fenced').length - 1
-}
-
-/** Returns the longest event loop stall in the interval, or 0 for Kafka, which records none. */
-function longestOf(nodes: readonly ServerProcess[], fromMs: number, untilMs: number): number {
-  const files = nodes
-    .map(({ directory }) => loopFileOf(directory))
-    .filter((file) => existsSync(file))
-  const lines = files.flatMap((file) => readFileSync(file, 'utf8').trimEnd().split('\n'))
-  const within = lines
-    .map((line) => line.split(' ').map(Number))
-    .filter(([atMs]) => atMs! >= fromMs && atMs! <= untilMs)
-  return Math.max(0, ...within.map(([, heldMs]) => heldMs!))
 }

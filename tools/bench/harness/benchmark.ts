@@ -4,8 +4,6 @@ import type { ServerGroup } from '../../rig/server-group.ts'
 
 export interface Target {
   options: ServerOptions
-  port: number
-  pid: number
   /** Returns the cluster of the previous benchmark, or starts one. See `usesSharedCluster`. */
   sharedCluster(start: () => Promise<ServerGroup>): Promise<ServerGroup>
 }
@@ -15,11 +13,11 @@ export interface BenchmarkContext {
   seconds: number
   warmSeconds: number
   /** The run only checks that the benchmark works, so it uses the smallest sizes and durations. */
-  isShort?: boolean
+  isShort: boolean
   /** Warms new servers up for this long, instead of until their JIT compilers have finished. */
   warmUpSeconds?: number | undefined
   /** Number of faults to inject. Overrides the benchmark's default. */
-  faults?: number
+  faults?: number | undefined
   /** Overrides the sizes of the churn benchmarks. */
   churn?: Partial<Record<'scale' | 'heapMb' | 'concurrency', number | undefined>>
 }
@@ -56,22 +54,21 @@ export interface Measured {
   error?: string
 }
 
-export interface Benchmark {
+export type Benchmark = SeparateBenchmark | AlternatingBenchmark
+
+interface Listed {
   name: string
-  /** Another name that selects this benchmark. Results are always stored under `name`. */
-  alias?: string
-  startsOwnServers: boolean
-  /** Maximum repetitions of a benchmark that starts its own servers. Others follow `--runs`. */
-  runs?: number
   /** Consecutive benchmarks with this flag use one cluster, which is warmed up only once. */
   usesSharedCluster?: boolean
-  /** Whether `--short` includes this benchmark. */
-  inShort: boolean
-  /** Whether this benchmark takes so long that it runs only if it is named. */
+  /** Whether this benchmark takes so long that it runs only if it is named, or with `--short`. */
   needsName?: boolean
+}
+
+/** A benchmark that starts and removes its servers in each run, so that only one system is up. */
+export interface SeparateBenchmark extends Listed {
+  /** The maximum number of repetitions, which is 1 by default. */
+  runs?: number
   run: (context: BenchmarkContext) => Promise<Results>
-  /** Set by `alternating`. The runner then uses this instead of `run`. */
-  prepare?: AlternatingBenchmark['prepare']
 }
 
 /** Servers that have been started and warmed up for one benchmark. */
@@ -86,16 +83,6 @@ export interface Prepared {
  * A benchmark whose servers stay up between its runs. With a peer, both systems keep running and
  * are loaded in turn, so that both are warm and see the same conditions.
  */
-export interface AlternatingBenchmark {
-  name: string
+export interface AlternatingBenchmark extends Listed {
   prepare: (context: BenchmarkContext) => Promise<Prepared>
-}
-
-/** Turns an alternating benchmark into an entry of the benchmark list. */
-export function alternating({ name, prepare }: AlternatingBenchmark): Benchmark {
-  const run = async (context: BenchmarkContext): Promise<Results> => {
-    const prepared = await prepare(context)
-    return await prepared.measure().finally(() => prepared.close())
-  }
-  return { name, startsOwnServers: true, inShort: false, run, prepare }
 }

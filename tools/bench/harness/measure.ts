@@ -3,7 +3,7 @@
  * Also provides a calibration loop that measures the machine's current speed.
  */
 import { fork } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import { crc32c } from '../../../base/crc32c.ts'
@@ -22,13 +22,6 @@ export function cpuSeconds(pid: number): number {
   const text = readFileSync(`/proc/${pid}/stat`, 'latin1')
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ')
   return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND
-}
-
-/** The CPU time of a process's current threads, to the nanosecond instead of the tick. */
-export function exactCpuSeconds(pid: number): number {
-  const nanosecondsOf = (thread: string) =>
-    Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'latin1'), 10)
-  return readdirSync(`/proc/${pid}/task`).reduce((sum, one) => sum + nanosecondsOf(one), 0) / 1e9
 }
 
 export function residentBytes(pid: number): number {

@@ -5,15 +5,7 @@
  * server to run would pay for the page faults of the later ones.
  */
 import { spawnSync } from 'node:child_process'
-import {
-  closeSync,
-  openSync,
-  readFileSync,
-  readSync,
-  rmSync,
-  truncateSync,
-  writeFileSync,
-} from 'node:fs'
+import { closeSync, openSync, readFileSync, readSync, rmSync, truncateSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
@@ -42,10 +34,4 @@ export function fillPageCache(): { bytes: number; seconds: number; remove: () =>
 /** Writes dirty pages to the disk, so that the next measurement does not wait for them. */
 export function flushPageCache(): void {
   spawnSync('sync')
-}
-
-/** Requires root. */
-export function dropPageCache(): void {
-  flushPageCache()
-  writeFileSync('/proc/sys/vm/drop_caches', '1')
 }

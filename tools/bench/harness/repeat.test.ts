@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { alternating, type BenchmarkContext } from './benchmark.ts'
+import type { Benchmark, BenchmarkContext } from './benchmark.ts'
 import { repeat } from './repeat.ts'
 
 const CONTEXTS = ['odradek', 'kafka'].map(
@@ -9,7 +9,7 @@ const CONTEXTS = ['odradek', 'kafka'].map(
 /** Repeats a benchmark three times. The result of a run is its number, starting at 0. */
 async function repeated(failingStep?: string) {
   const steps: string[] = []
-  const benchmark = alternating({
+  const benchmark: Benchmark = {
     name: 'fake',
     prepare: async ({ target }) => {
       const step = async (name: string) => {
@@ -23,7 +23,7 @@ async function repeated(failingStep?: string) {
         close: () => step('close'),
       }
     },
-  })
+  }
   return { steps, results: await repeat(benchmark, CONTEXTS, 3, () => {}) }
 }
 
@@ -41,6 +41,12 @@ describe('tools/bench/harness/repeat', () => {
     for (const { figures } of (await repeated()).results) {
       assert.deepEqual(figures, { run: { median: 2, min: 1, max: 3 } })
     }
+  })
+
+  it('fails a short run that has a result without a value', async () => {
+    const benchmark = { name: 'fake', run: async () => ({ 'p99 ms': Number.NaN }) }
+    const [result] = await repeat(benchmark, [{ ...CONTEXTS[0]!, isShort: true }], 1, () => {})
+    assert.match(result!.error!, /p99 ms/)
   })
 
   it('measures and closes one system when any step of the other fails', async () => {

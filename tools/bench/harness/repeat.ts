@@ -28,9 +28,8 @@ export async function repeat(
   runs: number,
   beforeRun: () => void,
 ): Promise<Measured[]> {
-  const { name: row, prepare, startsOwnServers } = benchmark
-  const isRestarted = startsOwnServers && prepare === undefined
-  const count = isRestarted ? Math.min(runs, benchmark.runs ?? 1) : runs
+  const { name: row } = benchmark
+  const count = 'prepare' in benchmark ? runs : Math.min(runs, benchmark.runs ?? 1)
   const sides: Side[] = contexts.map((context) => ({ context, seen: [] }))
   const inTurn = async (step: (side: Side) => Promise<unknown>) => {
     for (const side of sides) {
@@ -39,11 +38,11 @@ export async function repeat(
   }
   const run = ({ prepared, context }: Side) => {
     beforeRun()
-    return prepared?.measure() ?? benchmark.run(context)
+    return 'prepare' in benchmark ? prepared!.measure() : benchmark.run(context)
   }
-  if (prepare !== undefined) {
+  if ('prepare' in benchmark) {
     await inTurn(async (side) => {
-      side.prepared = await prepare(side.context)
+      side.prepared = await benchmark.prepare(side.context)
     })
     // The first system has been idle during the second one's warm-up, long enough for consumers to
     // leave their group. The first round is therefore discarded.
@@ -56,6 +55,9 @@ export async function repeat(
     const peer = options.program === undefined ? options.peer : 'previous'
     if (error !== undefined) return { row, peer, figures: {}, error }
     const names = Object.keys(seen[0] ?? {})
+    // A short run is a check that nobody reads, so a result without samples has to fail it.
+    const invalid = names.find((name) => context.isShort && !Number.isFinite(seen[0]![name]))
+    if (invalid !== undefined) return { row, peer, figures: {}, error: `${invalid} has no value` }
     const figures = names.map((name) => [name, spread(seen.map((run) => run[name]!))])
     return { row, peer, figures: Object.fromEntries(figures) }
   })

@@ -8,9 +8,9 @@ import type { BenchmarkContext } from './benchmark.ts'
 import { cpuSecondsOf } from './measure.ts'
 
 /** The shortest warm-up of new servers. This is enough for V8, whose compilers are not watched. */
-export const FRESH_WARM_SECONDS = { odradek: 40, kafka: 60 }
+const FRESH_WARM_SECONDS = { odradek: 40, kafka: 60 }
 /** A JVM compiles in bursts, so a few quiet seconds do not show that it has finished. */
-export const STEP_SECONDS = 30
+const STEP_SECONDS = 30
 const WARM_SECONDS_MAX = 900
 /** Servers are warm once compilation takes less than this share of their CPU time in a step. */
 const COMPILING_SHARE_MAX = 0.05

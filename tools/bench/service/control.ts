@@ -11,9 +11,9 @@ import { freePorts } from '../../../base/testing/free-ports.ts'
 import { until } from '../../../base/testing/until.ts'
 import { sleep, temporaryDirectory } from '../../rig/processes.ts'
 import { type BenchmarkContext, labeled, type Results } from '../harness/benchmark.ts'
+import { stepEnvironmentOf, stepsBetween } from '../harness/steps.ts'
 import { batchOf, dueTimesOf, Kind, onFrames } from './bare-frames.ts'
 import { RECORDS_PER_SECOND, SERVICE, SERVICE_SECONDS } from './steady-service.ts'
-import { stepEnvironmentOf, stepsSince } from './steps.ts'
 
 const WARM_UP_SECONDS = 10
 
@@ -82,7 +82,7 @@ export async function controlBenchmark({ target, isShort }: BenchmarkContext): P
     await serve(ports, isShort ? 1 : WARM_UP_SECONDS)
     const fromMs = Date.now()
     const results = await serve(ports, isShort ? 1 : SERVICE_SECONDS)
-    return { ...results, ...stepsSince(directories, fromMs) }
+    return { ...results, ...stepsBetween(directories, fromMs) }
   } finally {
     for (const child of children) child.kill()
     for (const directory of directories) rmSync(directory, { recursive: true, force: true })

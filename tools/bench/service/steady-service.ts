@@ -7,8 +7,8 @@ import { connect } from '../../../libraries/client/client.ts'
 import { ServerGroup } from '../../rig/server-group.ts'
 import { DeliveryClient } from '../clients/delivery-client.ts'
 import { type BenchmarkContext, labeled, type Results } from '../harness/benchmark.ts'
+import { stepEnvironmentOf, stepsBetween } from '../harness/steps.ts'
 import { warmUpServers } from '../harness/warm-up.ts'
-import { stepEnvironmentOf, stepsSince } from './steps.ts'
 
 export const SERVICE = { partitions: 12, producers: 2, lingerMs: 5, groups: 1, members: 1 }
 export const RECORDS_PER_SECOND = 1000
@@ -61,7 +61,7 @@ async function measure(
     const fromMs = Date.now()
     const stopScraping = isScraped ? startScraping(group) : undefined
     const results = await client.send(RECORDS_PER_SECOND, seconds).finally(stopScraping)
-    return { ...results, ...(isScraped && stepsSince(directories, fromMs)) }
+    return { ...results, ...(isScraped && stepsBetween(directories, fromMs)) }
   }
   const pids = group.nodes.map(({ pid }) => pid)
   await warmUpServers(context, pids, serve)

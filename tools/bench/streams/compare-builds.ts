@@ -3,10 +3,12 @@
  * The builds take turns, so that a change in the machine's speed affects both.
  *
  *     node dist/tools/bench/streams/compare-builds.js DIRECTORY [--runs N] [--cases json,fill]
+ *     node dist/tools/bench/streams/compare-builds.js --short
  *
  * The cases q0 to q22 are the Nexmark queries, which run only if they are named.
  * DIRECTORY is a checkout in which `npm run build` has run. A ratio above 1 means that this build
- * is faster. The exit code is 1 if any ratio is below 0.9.
+ * is faster. The exit code is 1 if any ratio is below 0.9. `--short` only checks that the cases
+ * work, by running each of them and one query once on this build.
  */
 
 import { execFile } from 'node:child_process'
@@ -17,8 +19,8 @@ import { parseArgs, promisify } from 'node:util'
 import { startServer } from '../../rig/processes.ts'
 import type { LibraryWork } from '../clients/library-work.ts'
 import { spread } from '../harness/measure.ts'
+import { measureNexmark, onOneCore } from './nexmark.ts'
 import { QUERIES, type Query } from './nexmark-queries.ts'
-import { measureNexmark, onOneCore } from './streams.ts'
 import { fillCpuSeconds } from './streams-state.ts'
 
 interface Case {
@@ -118,15 +120,29 @@ function textOf(times: readonly number[], unit: string): string {
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { runs: { type: 'string', default: '5' }, cases: { type: 'string' } },
+  options: {
+    runs: { type: 'string', default: '5' },
+    cases: { type: 'string' },
+    short: { type: 'boolean' },
+  },
 })
 const runs = Number(values.runs)
 const names = values.cases?.split(',') ?? Object.keys(CASES).filter((name) => !(name in QUERIES))
 const isValid = Number.isInteger(runs) && runs > 0 && names.every((n) => Object.hasOwn(CASES, n))
-if (positionals.length !== 1 || !isValid) {
+if (positionals.length !== (values.short ? 0 : 1) || !isValid) {
   const cases = Object.keys(CASES).join(',')
   process.stderr.write(`Usage: compare-builds.js DIRECTORY [--runs N] [--cases ${cases}]\n`)
   process.exit(2)
+}
+
+if (values.short) {
+  for (const name of [...names, 'q0']) {
+    const { unit, measure } = CASES[name]!
+    const time = await measure(ROOT)
+    if (!Number.isFinite(time)) throw new Error(`the case ${name} has no result`)
+    process.stdout.write(`${name.padEnd(15)}${time.toFixed(1)} ${unit}\n`)
+  }
+  process.exit(0)
 }
 
 process.stdout.write(`${'case'.padEnd(15)}${'this build'.padEnd(38)}${'other'.padEnd(38)}ratio\n`)

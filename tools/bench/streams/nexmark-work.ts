@@ -1,4 +1,4 @@
-/** The application that the Nexmark benchmarks measure. Arguments: BOOTSTRAP QUERY STATE. */
+/** The application that nexmark.ts measures. Arguments: BOOTSTRAP QUERY STATE. */
 import { app } from '../../../libraries/streams/app.ts'
 import { QUERIES, type Query } from './nexmark-queries.ts'
 

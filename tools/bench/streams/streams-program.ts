@@ -19,9 +19,5 @@ const program = app('visitors', (t) => {
     if (value === 'tell') send(responses, key, count)
   })
 })
-const running = await program.start({
-  brokers,
-  state,
-  log: (line, { event }) => process.stderr.write(`${event} ${line}\n`),
-})
+const running = await program.start({ brokers, state })
 await running.finished

@@ -1,14 +1,7 @@
-/**
- * Measures the recovery of a streams application with a large state on disk. The application is
- * killed and restarted immediately. Reports the time from receiving its assignment to its first
- * result, and its memory usage.
- */
+/** Measures how much CPU time a streams application needs to fill a large state on disk. */
 import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { readFileSync, rmSync } from 'node:fs'
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
 import { realClock } from '../../../base/real/clock.ts'
 import { realNetwork } from '../../../base/real/network.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
@@ -16,40 +9,11 @@ import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { prepareServer, type ServerOptions } from '../../rig/processes.ts'
 import { createTopics } from '../../rig/wire.ts'
-import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
-import { cpuSeconds, peakResidentBytes } from '../harness/measure.ts'
+import { cpuSeconds } from '../harness/measure.ts'
 
-const PROGRAM = fileURLToPath(new URL('streams-program.js', import.meta.url))
 const PARTITIONS = 4
 const RECORDS_PER_SEND = 20_000
 const WAIT_LIMIT_MS = 600_000
-
-export async function streamsStateBenchmark(
-  { target }: BenchmarkContext,
-  keys: number,
-): Promise<Results> {
-  await using setup = await prepare(target.options, PROGRAM)
-  const { client, start } = setup
-  let program = start()
-  const beganMs = performance.now()
-  await client.fill(keys)
-  const filledMs = performance.now() - beganMs
-  const filledBytes = memoryOf(program)
-  program.kill('SIGKILL')
-  await once(program, 'exit')
-  program = start()
-  const assigned = waitForAssignment(program)
-  const replied = client.queryAll()
-  await assigned
-  const noticedMs = performance.now()
-  await replied
-  return {
-    'keys/s': keys / (filledMs / 1000),
-    'first result s': (performance.now() - noticedMs) / 1000,
-    'peak MB': peakResidentBytes(program.pid!) / 1e6,
-    'filled MB': filledBytes / 1e6,
-  }
-}
 
 /** Returns the CPU time that a build of `streams-program.ts` needs to start and fill its state. */
 export async function fillCpuSeconds(path: string, keys: number): Promise<number> {
@@ -67,7 +31,7 @@ async function prepare(options: ServerOptions, path: string) {
   const programs: ChildProcess[] = []
   const start = (): ChildProcess => {
     const program = spawn(process.execPath, [path, server.bootstrap, state], {
-      stdio: ['ignore', 'ignore', 'pipe'],
+      stdio: ['ignore', 'ignore', 'ignore'],
     })
     programs.push(program)
     return program
@@ -87,20 +51,6 @@ async function prepare(options: ServerOptions, path: string) {
     throw error
   }
   return { client, start, [Symbol.asyncDispose]: dispose }
-}
-
-/** Resolves when the application logs its partition assignment. */
-async function waitForAssignment(program: ChildProcess): Promise<void> {
-  for await (const line of createInterface(program.stderr!)) {
-    if (line.startsWith('streams.assigned ')) return
-  }
-  throw new Error('the application exited before it received an assignment')
-}
-
-/** Returns the anonymous resident memory, which excludes memory-mapped files. */
-function memoryOf(program: ChildProcess): number {
-  const status = readFileSync(`/proc/${program.pid}/status`, 'latin1')
-  return Number(/RssAnon:\s+(\d+) kB/.exec(status)?.[1]) * 1024
 }
 
 class StateClient {

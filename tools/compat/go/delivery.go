@@ -121,7 +121,7 @@ func runDelivery(text string) {
 			} else if -early > deliveryLateMax {
 				break
 			}
-			value := loadValue(random, false)
+			value := loadValue(random)
 			binary.BigEndian.PutUint64(value, uint64(due.UnixNano()))
 			key := strconv.AppendUint([]byte("user-"), random.Uint64()%loadKeys, 10)
 			producers[sent%len(producers)].Produce(context.Background(), &kgo.Record{Key: key, Value: value}, onAcknowledged)

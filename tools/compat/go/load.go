@@ -4,7 +4,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -20,10 +20,7 @@ import (
 type loadJob struct {
 	Topic string `json:"topic"`
 	// Records per second. With 0, the producer sends as fast as its buffer accepts records.
-	Rate int `json:"rate"`
-	// Without a codec, values are random bytes, which franz-go sends uncompressed. With a codec,
-	// they are JSON.
-	Codec       string  `json:"codec"`
+	Rate        int     `json:"rate"`
 	WarmSeconds float64 `json:"warmSeconds"`
 	Seconds     float64 `json:"seconds"`
 }
@@ -34,27 +31,10 @@ const (
 	loadValueBytes = 1000
 )
 
-var loadCodecs = map[string]kgo.CompressionCodec{
-	"gzip":   kgo.GzipCompression(),
-	"snappy": kgo.SnappyCompression(),
-	"lz4":    kgo.Lz4Compression(),
-	"zstd":   kgo.ZstdCompression(),
-}
-
-func loadValue(random *rand.ChaCha8, isJSON bool) []byte {
+func loadValue(random *rand.ChaCha8) []byte {
 	value := make([]byte, loadValueBytes)
-	if !isJSON {
-		random.Read(value)
-		return value
-	}
-	value = append(value[:0], `{"views":[`...)
-	pages := []string{"/", "/cart", "/checkout", "/search", "/products/shoes", "/products/books"}
-	for len(value) < loadValueBytes-60 {
-		n := random.Uint64()
-		value = fmt.Appendf(value, `{"id":"%x","type":"page_view","user":"user-%d","page":%q,"durationMs":%d},`,
-			n>>32, n%loadKeys, pages[n%uint64(len(pages))], n>>8%5000)
-	}
-	return append(value[:len(value)-1], "]}"...)
+	random.Read(value)
+	return value
 }
 
 func runLoad(text string) {
@@ -65,9 +45,6 @@ func runLoad(text string) {
 	options := []kgo.Opt{
 		kgo.SeedBrokers(bootstrap), kgo.DefaultProduceTopic(job.Topic), kgo.ProducerLinger(5 * time.Millisecond),
 	}
-	if job.Codec != "" {
-		options = append(options, kgo.ProducerBatchCompression(loadCodecs[job.Codec]))
-	}
 	client, err := kgo.NewClient(options...)
 	if err != nil {
 		panic(err)
@@ -75,7 +52,7 @@ func runLoad(text string) {
 	random := rand.NewChaCha8([32]byte{})
 	values := make([][]byte, loadValues)
 	for i := range values {
-		values[i] = loadValue(random, job.Codec != "")
+		values[i] = loadValue(random)
 	}
 
 	seconds := func(value float64) time.Duration { return time.Duration(value * float64(time.Second)) }
@@ -86,18 +63,21 @@ func runLoad(text string) {
 	var lock sync.Mutex
 	var latenciesMs []float64
 	var valueBytes int
+	var hasResult atomic.Bool
 	onAcknowledged := func(record *kgo.Record, err error) {
 		if err != nil {
 			panic(err)
 		}
-		if now := time.Now(); now.After(from) && now.Before(until) {
+		// On a starved machine, a short run goes on until its first record is acknowledged.
+		if now := time.Now(); now.After(from) && (now.Before(until) || !hasResult.Load()) {
 			lock.Lock()
 			latenciesMs = append(latenciesMs, now.Sub(record.Timestamp).Seconds()*1000)
 			valueBytes += len(record.Value)
 			lock.Unlock()
+			hasResult.Store(true)
 		}
 	}
-	for i, now := 0, begin; now.Before(until); i, now = i+1, time.Now() {
+	for i, now := 0, begin; now.Before(until) || !hasResult.Load(); i, now = i+1, time.Now() {
 		// Latency runs from the time at which a record was due, so a stalled producer cannot hide it.
 		due := now
 		if job.Rate > 0 {
@@ -113,9 +93,6 @@ func runLoad(text string) {
 	lock.Lock()
 	slices.Sort(latenciesMs)
 	count := len(latenciesMs)
-	if count == 0 {
-		panic("no record was acknowledged")
-	}
 	say(map[string]any{
 		"records": count, "bytes": valueBytes, "p50Ms": latenciesMs[count/2], "p99Ms": latenciesMs[count*99/100],
 	})
@@ -126,26 +103,16 @@ func runLoad(text string) {
 }
 
 // Reads the topic's first `Records` records again and again, each time with a new consumer that has
-// franz-go's default settings, unless the job has others.
+// franz-go's default settings.
 func runReread(text string) {
 	var job struct {
 		loadJob
-		Records                            int
-		MinBytes, MaxBytes, PartitionBytes int32
-		IsCommitted                        bool
-		ClientID                           string
+		Records int
 	}
 	if err := json.Unmarshal([]byte(text), &job); err != nil {
 		panic(err)
 	}
-	options := []kgo.Opt{
-		kgo.SeedBrokers(bootstrap), kgo.ConsumeTopics(job.Topic), kgo.ClientID(cmp.Or(job.ClientID, "kgo")),
-		kgo.FetchMinBytes(max(1, job.MinBytes)), kgo.FetchMaxBytes(cmp.Or(job.MaxBytes, 50<<20)),
-		kgo.FetchMaxPartitionBytes(cmp.Or(job.PartitionBytes, 1<<20)),
-	}
-	if job.IsCommitted {
-		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	}
+	options := []kgo.Opt{kgo.SeedBrokers(bootstrap), kgo.ConsumeTopics(job.Topic)}
 	var records, valueBytes int
 	read := func(seconds float64) {
 		until := time.Now().Add(time.Duration(seconds * float64(time.Second)))

@@ -1,92 +1,32 @@
 /**
- * Compares odradek/streams with Kafka Streams. Each runs the same workload on one core against a
- * dedicated Odradek node, and the input topic is filled in advance. Only the second half of the
- * records is measured, to exclude JIT compilation.
+ * Measures a Nexmark query with exactly-once. It runs on one core against a dedicated node, whose
+ * topics are filled in advance. Only the second half of the records is measured, to exclude JIT
+ * compilation.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
 import { realClock } from '../../../base/real/clock.ts'
 import { realNetwork } from '../../../base/real/network.ts'
 import { until } from '../../../base/testing/until.ts'
-import { encodeBatch } from '../../../base/wire/batch/records.ts'
-import { produce } from '../../../base/wire/messages/00-produce.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
 import { CoordinatorLink, fetchCommitted } from '../../../libraries/client/coordinator.ts'
-import { check } from '../../../libraries/client/errors.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { app } from '../../../libraries/streams/app.ts'
 import { inputsOf } from '../../../libraries/streams/graph/definition.ts'
-import { JAVA } from '../../rig/jdk.ts'
 import { type ServerProcess, startServer, temporaryDirectory } from '../../rig/processes.ts'
-import { prepareJava } from '../../rig/toolchains.ts'
 import { createTopics } from '../../rig/wire.ts'
-import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
+import type { Results } from '../harness/benchmark.ts'
 import { cpuSeconds, stealSeconds } from '../harness/measure.ts'
 import { nexmarkEvents } from './nexmark-events.ts'
 import { QUERIES, type Query } from './nexmark-queries.ts'
 
-export interface StreamsWork {
-  /**
-   * `json` is a stateless transformation. `count` counts by key in one-minute windows. `join`
-   * matches each order with the one payment that follows it, in a window of ten seconds.
-   */
-  readonly work: 'json' | 'count' | 'join'
-  readonly guarantee: 'at-least-once' | 'exactly-once'
-}
-
 const PARTITIONS = 6
 const BATCH_RECORDS = 1000
-
-interface Input {
-  /** The topics, which get the same records, each with the delay of their timestamps. */
-  readonly delaysMs: Readonly<Record<string, number>>
-  readonly keys: number
-  /** The records for each second of `--seconds`: about the highest rate observed on one core. */
-  readonly recordsASecond: number
-  /** The records per topic and millisecond of event time. */
-  readonly recordsAMs: number
-}
-
-const ORDERS: Input = {
-  delaysMs: { orders: 0 },
-  keys: 10_000,
-  recordsASecond: 500_000,
-  recordsAMs: 300,
-}
-const ORDERS_AND_PAYMENTS: Input = {
-  delaysMs: { orders: 0, payments: 1000 },
-  keys: Number.POSITIVE_INFINITY,
-  recordsASecond: 100_000,
-  recordsAMs: 10,
-}
 const NEXMARK_EVENTS_A_SECOND = 100_000
-const VALUE_BYTES = 100
 const TIMEOUT_MS = 20_000
 const POLL_MS = 20
 const LIMIT_MS = 300_000
 const GROUP = 'load'
-
-export function streamsBenchmark(context: BenchmarkContext, load: StreamsWork): Promise<Results> {
-  return measureProgram(async (server, cluster, state) => {
-    const input = load.work === 'join' ? ORDERS_AND_PAYMENTS : ORDERS
-    const total = await fill(server, cluster, input, context.seconds)
-    const isPeer = context.target.options.peer === 'kafka'
-    const command = isPeer ? await javaCommand('StreamsLoad') : ourCommand('streams-work.js')
-    return { total, command: [...command, server.bootstrap, load.work, load.guarantee, state] }
-  })
-}
-
-/**
- * Measures a Nexmark query with exactly-once. The rate counts the records of the topics it reads.
- * Kafka Streams runs a copy, a repartitioned window, an aggregation, a top-N and a lookup.
- */
-export async function nexmarkBenchmark(context: BenchmarkContext, query: Query): Promise<Results> {
-  const isPeer = context.target.options.peer === 'kafka'
-  if (isPeer && !['q0', 'q12', 'q17', 'q19', 'q20'].includes(query)) return {}
-  const command = isPeer ? await javaCommand('NexmarkLoad') : ourCommand('nexmark-work.js')
-  return measureNexmark(command, query, context.seconds)
-}
 
 /** Measures a program that runs a Nexmark query, on the events of about this many seconds. */
 export function measureNexmark(
@@ -146,63 +86,6 @@ async function measureProgram(prepare: Prepare): Promise<Results> {
     await server.remove()
     rmSync(state, { recursive: true, force: true })
   }
-}
-
-/** Fills the input topics and returns the number of records. */
-async function fill(
-  server: ServerProcess,
-  cluster: Cluster,
-  input: Input,
-  seconds: number,
-): Promise<number> {
-  const names = Object.keys(input.delaysMs)
-  const topics = [...names, 'doubled'].map((name) => ({ name, partitions: PARTITIONS }))
-  await createTopics(server.ports.kafka, topics)
-  const connection = await cluster.any()
-  const startMs = Date.now()
-  let count = 0
-  for (
-    ;
-    count * names.length < seconds * input.recordsASecond;
-    count += PARTITIONS * BATCH_RECORDS
-  ) {
-    for (const [name, delayMs] of Object.entries(input.delaysMs)) {
-      const timestampMs = startMs + delayMs + Math.floor(count / input.recordsAMs)
-      const requests = Array.from({ length: PARTITIONS }, (_, index) => {
-        const batch = encodeBatch(recordsOf(input, index, count, timestampMs))
-        const topicData = [{ name, partitionData: [{ index, records: batch }] }]
-        const body = { transactionalId: null, acks: 1, timeoutMs: TIMEOUT_MS, topicData }
-        return connection.request(produce, body, TIMEOUT_MS, 11)
-      })
-      for (const { responses } of await Promise.all(requests)) {
-        check(responses[0]!.partitionResponses[0]!.errorCode, name)
-      }
-    }
-  }
-  return count * names.length
-}
-
-/** Builds one batch. A key always maps to the same partition. */
-function recordsOf({ keys }: Input, partition: number, from: number, timestampMs: number) {
-  return Array.from({ length: BATCH_RECORDS }, (_, i) => {
-    const number = (from / PARTITIONS + i) % Math.floor(keys / PARTITIONS)
-    const user = `user-${number * PARTITIONS + partition}`
-    const order = { user, amount: i, item: '' }
-    const item = 'x'.repeat(VALUE_BYTES - JSON.stringify(order).length)
-    return {
-      key: Buffer.from(user),
-      value: Buffer.from(JSON.stringify({ ...order, item })),
-      timestampMs,
-    }
-  })
-}
-
-function ourCommand(file: string): string[] {
-  return [process.execPath, fileURLToPath(new URL(file, import.meta.url))]
-}
-
-async function javaCommand(main: string): Promise<string[]> {
-  return [JAVA, '-Xmx1G', '-Dlog4j2.level=WARN', '-cp', await prepareJava(), main]
 }
 
 /** Pins a command to one core if `taskset` is available. */

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { skip } from '../../../base/testing/skip.ts'
 import { temporaryDirectory } from '../../rig/processes.ts'
-import { stepEnvironmentOf, stepsSince } from './steps.ts'
+import { stepEnvironmentOf, stepsBetween } from './steps.ts'
 
 /** After a pause, one step blocks for 300 ms, and a later one uses 50 ms of CPU time. */
 const PROGRAM = `
@@ -15,14 +15,14 @@ const PROGRAM = `
     setTimeout(() => { block(); setTimeout(() => { work(); setTimeout(() => {}, 5) }, 5) }, 5)
   }))`
 
-describe('tools/bench/service/steps', () => {
+describe('tools/bench/harness/steps', () => {
   it('tells the work of a step from the time in which its thread did not run', function () {
     if (process.platform !== 'linux') skip(this, 'because the probe reads /proc')
     const directory = temporaryDirectory('steps')
     try {
       const env = { ...process.env, ...stepEnvironmentOf(directory) }
       const fromMs = Number(execFileSync(process.execPath, ['-e', PROGRAM], { env }))
-      const steps = stepsSince([directory], fromMs)
+      const steps = stepsBetween([directory], fromMs)
       const cpuMs = steps['longest step CPU ms']!
       assert.ok(steps['longest step ms']! >= 299, JSON.stringify(steps))
       assert.ok(cpuMs > 40 && cpuMs < 150, JSON.stringify(steps))

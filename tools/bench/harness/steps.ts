@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { Results } from '../harness/benchmark.ts'
+import type { Results } from './benchmark.ts'
 
 const PROBE = fileURLToPath(new URL('./step-probe.cjs', import.meta.url))
 const LONG_STEP_MS = 5
@@ -14,13 +14,17 @@ export function stepEnvironmentOf(directory: string): Record<string, string> {
   return { NODE_OPTIONS: `--require ${JSON.stringify(PROBE)}`, STEP_FILE: fileOf(directory) }
 }
 
-/** Summarizes the steps that the processes with these directories have ended since `fromMs`. */
-export function stepsSince(directories: readonly string[], fromMs: number): Results {
+/** Summarizes the steps that the processes with these directories have ended in the interval. */
+export function stepsBetween(
+  directories: readonly string[],
+  fromMs: number,
+  untilMs = Date.now(),
+): Results {
   let [longestMs, longestCpuMs, longSteps] = [0, 0, 0]
   for (const directory of directories) {
     for (const line of readFileSync(fileOf(directory), 'latin1').split('\n')) {
       const [endMs = 0, stepMs = 0, cpuMs = 0] = line.split(' ').map(Number)
-      if (endMs < fromMs) continue
+      if (endMs < fromMs || endMs > untilMs) continue
       longestMs = Math.max(longestMs, stepMs)
       longestCpuMs = Math.max(longestCpuMs, cpuMs)
       if (cpuMs > LONG_STEP_MS) longSteps++
