@@ -25,6 +25,7 @@ import { GroupCensus } from '../node/health/samples/group-census.ts'
 import { countPartitions } from '../node/health/samples/metadata.ts'
 import { FAMILIES, registerFamilies } from '../node/metrics/all.ts'
 import { KAFKA_FAMILIES } from '../node/metrics/kafka.ts'
+import { ReplicaTotals } from '../node/metrics/replica-totals.ts'
 import { type Family, Source } from '../node/metrics/source.ts'
 import { Node } from '../node/node.ts'
 import { RpcProbe } from '../node/peers/rpc-probe.ts'
@@ -175,6 +176,7 @@ function partition(index: number) {
     log: {
       directory: `/data/orders-${index}`,
       producers: { size: 1 },
+      integrity: { doubts: [] },
       sizeBytes: () => 1000,
       segmentCount: () => 1,
     },
@@ -200,7 +202,9 @@ function pageOf(node: Node, families: readonly Family[]): PrometheusMetrics {
   const counts = finish(countPartitions(node.partitions.image, node.settings))
   Object.assign(node.health, { counts })
   const metrics = new PrometheusMetrics(realClock, { hasProcess: false })
-  registerFamilies(metrics, families, new Source(node, world))
+  const source = new Source(node, world)
+  source.replicas = finish(ReplicaTotals.of(node))
+  registerFamilies(metrics, families, source)
   return metrics
 }
 

@@ -39,8 +39,7 @@ export function scrapeHandlers(
       const isOpen = accept.includes('application/openmetrics-text')
       const exposition = isOpen ? 'openmetrics' : 'prometheus'
       const type = CONTENT_TYPES[exposition]
-      await node.health.refresh()
-      await (source.level === 'none' ? node.census.take() : source.lags.refresh())
+      await source.refresh()
       const rendered = await registry.render(exposition)
       if (permissions === ALLOW_ALL) return { type, pieces: rendered }
       const { pieces, hidden } = await visibleSeries(rendered, permissions, clock)

@@ -13,7 +13,14 @@ import type { BrokerImage, PartitionImage } from '../../kafka/metadata/image/ima
 import type { Partition } from '../../replication/partition.ts'
 import type { NodeCounts } from '../health/samples/metadata.ts'
 import { ownCount } from './partitions.ts'
-import { type Family, ofController, perPartition, type Source, single, walked } from './source.ts'
+import {
+  type Family,
+  ofController,
+  perPartition,
+  type Source,
+  single,
+  sumsByTopic,
+} from './source.ts'
 
 const EXPORTER_CLUSTER: readonly Family[] = [
   ofController(
@@ -130,11 +137,10 @@ const REPLICA_MANAGER: readonly Family[] = [
     'atMinIsr',
     'Number of partitions led by this broker whose ISR is at min.insync.replicas.',
   ),
-  walked(
+  gauge(
     'kafka_server_replicamanager_offlinereplicacount',
-    'gauge',
     'Number of offline replicas on this broker.',
-    (source) => source.countFailedLogs(),
+    ({ replicas }) => replicas.failedLogs.length,
   ),
 ]
 
@@ -224,7 +230,8 @@ const STORAGE: readonly Family[] = [
     help: 'Size of the log of the replica in bytes.',
     collect(source, emit) {
       if (source.level !== 'partition') return
-      return source.eachReplica((one) => emit(source.labelsOf(one), one.log.sizeBytes()))
+      const all = source.node.partitions.all()
+      return walk(all, (one) => emit(source.labelsOf(one), one.log.sizeBytes()))
     },
   },
   perPartition(
@@ -308,7 +315,7 @@ function flow(name: string, help: string, read: (partition: Partition) => number
     type: 'counter',
     help,
     *collect(source, emit) {
-      const sums = yield* source.sumsByTopic('eachLed', read)
+      const sums = yield* sumsByTopic(source.replicas.led, read)
       let total = 0
       yield* walk(sums.values(), (sum) => (total += sum))
       emit({}, total)

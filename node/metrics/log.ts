@@ -2,7 +2,7 @@
 
 import type { Histogram } from '../../base/metrics.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { type Family, labelled, perTopic, type Source, single, walked } from './source.ts'
+import { type Family, labelled, perTopic, type Source, single } from './source.ts'
 
 const SIZES: readonly Family[] = [
   byTopic(
@@ -13,15 +13,11 @@ const SIZES: readonly Family[] = [
   byTopic('odradek_log_segments', 'Number of log segments on this node, by topic.', ({ log }) =>
     log.segmentCount(),
   ),
-  walked(
+  single(
     'odradek_producer_states',
     'gauge',
     'Number of idempotent producer states, summed over the logs on this node.',
-    function* (source) {
-      let count = 0
-      yield* source.eachReplica(({ log }) => (count += log.producers.size))
-      return count
-    },
+    ({ replicas }) => replicas.producerStates,
   ),
   single(
     'odradek_producer_states_forgotten_total',
@@ -128,11 +124,11 @@ const FAILURES: readonly Family[] = [
     'Bytes read and validated by log recovery at the last startup.',
     ({ node }) => node.store.probe.recoveredBytes,
   ),
-  walked(
+  single(
     'odradek_log_failed',
     'gauge',
     'Number of logs that are offline because an open, write or fsync failed.',
-    (source) => source.countFailedLogs(),
+    ({ replicas }) => replicas.failedLogs.length,
   ),
   single(
     'odradek_log_full_disk_refusals_total',
@@ -189,9 +185,8 @@ const COMPACTION: readonly Family[] = [
 export const LOG_FAMILIES: readonly Family[] = [...SIZES, ...WORK, ...COMPACTION, ...FAILURES]
 
 function byTopic(name: string, help: string, read: (replica: Partition) => number): Family {
-  return perTopic(name, 'gauge', help, (source) =>
-    source.level === 'none' ? undefined : source.sumsByTopic('eachReplica', read),
-  )
+  const all = ({ level, node }: Source) => (level === 'none' ? [] : node.partitions.all())
+  return perTopic(name, 'gauge', help, all, read)
 }
 
 /** All log directories share one histogram, so `dir` is 'all' if there are several. */

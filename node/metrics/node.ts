@@ -184,8 +184,8 @@ const DISKS: readonly Family[] = [
     name: 'odradek_disk_readonly',
     type: 'gauge',
     help: '1 if a log in this directory is offline after a storage failure, otherwise 0.',
-    *collect(source, emit) {
-      const failed = yield* source.failedLogs()
+    collect(source, emit) {
+      const failed = source.replicas.failedLogs
       for (const dir of source.node.settings.logDirectories) {
         emit({ dir }, Number(failed.some((path) => path.startsWith(`${dir}/`))))
       }

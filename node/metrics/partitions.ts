@@ -17,7 +17,7 @@ import {
 } from '../../base/wire/errors.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { NodeCounts } from '../health/samples/metadata.ts'
-import { type Family, perPartition, perTopic, single } from './source.ts'
+import { type Family, perPartition, perTopic, type Source, single, sumsByTopic } from './source.ts'
 
 type Reading = readonly [
   name: string,
@@ -71,21 +71,20 @@ const REASONS: ReadonlyMap<number, string> = new Map([
   [INVALID_PRODUCER_EPOCH, 'fenced'],
 ])
 
+const ledOf = ({ level, replicas }: Source) => (level === 'none' ? [] : replicas.led)
+
 const PER_TOPIC: readonly Family[] = [
   ...FLOWS.map(([name, type, help, read]) =>
-    perTopic(`odradek_topic_${name}`, type, help, (source) =>
-      source.level === 'none' ? undefined : source.sumsByTopic('eachLed', read),
-    ),
+    perTopic(`odradek_topic_${name}`, type, help, ledOf, read),
   ),
   {
     name: 'odradek_topic_batches_in_total',
     type: 'counter',
     help: 'Batches appended by the leader, by compression codec.',
     *collect(source, emit) {
-      if (source.level === 'none') return
       for (const [at, codec] of CODECS.entries()) {
         const read = ({ traffic }: Partition) => traffic.batchesIn[at] || undefined
-        const sums = yield* source.sumsByTopic('eachLed', read)
+        const sums = yield* sumsByTopic(ledOf(source), read)
         yield* walk(sums, ([topic, sum]) => emit({ topic, codec }, sum))
       }
     },
@@ -95,9 +94,8 @@ const PER_TOPIC: readonly Family[] = [
     type: 'counter',
     help: 'Records rejected by the leader, by reason.',
     *collect(source, emit) {
-      if (source.level === 'none') return
       const sums = new Map<string, Map<string, number>>()
-      yield* source.eachLed(({ topic, traffic }) => {
+      yield* walk(ledOf(source), ({ topic, traffic }) => {
         const { rejections } = traffic
         if (rejections === undefined) return
         const sum = sums.get(topic) ?? new Map<string, number>()

@@ -1,8 +1,7 @@
 /** Metrics for partition replication and for the metadata quorum. */
 
-import { type Steps, walk } from '../../base/slices.ts'
-import { RULES } from '../../storage/log/integrity/doubts.ts'
-import { type Family, type Source, single, walked } from './source.ts'
+import { walk } from '../../base/slices.ts'
+import { type Family, labelled, type Source, single } from './source.ts'
 
 const REPLICAS: readonly Family[] = [
   {
@@ -11,7 +10,7 @@ const REPLICAS: readonly Family[] = [
     help: 'Number of records by which the follower lags behind the leader.',
     collect(source, emit) {
       if (source.level !== 'partition') return
-      return source.eachLed(({ topic, index, leader, logEndOffset }) => {
+      return walk(source.replicas.led, ({ topic, index, leader, logEndOffset }) => {
         for (const { nodeId, position } of leader?.remotes ?? []) {
           // The lag is unknown until the follower has reported its position.
           if (position < 0) continue
@@ -30,7 +29,7 @@ const REPLICAS: readonly Family[] = [
     *collect(source, emit) {
       const nowMs = source.clock.monotonicMs()
       const longest = new Map<number, number>()
-      yield* source.eachLed(({ leader }) => {
+      yield* walk(source.replicas.led, ({ leader }) => {
         for (const { nodeId, isAtEnd, caughtUpMs } of leader?.remotes ?? []) {
           const lagMs = isAtEnd ? 0 : Math.max(0, nowMs - caughtUpMs)
           longest.set(nodeId, Math.max(longest.get(nodeId) ?? 0, lagMs))
@@ -81,25 +80,21 @@ const REPLICAS: readonly Family[] = [
       'copy of the records is quarantined first.',
     ({ node }) => node.replicationProbe.quarantineCopies,
   ),
-  walked(
+  single(
     'odradek_replicas_without_room',
     'gauge',
     'Number of replicas that cannot follow their leader until there is disk space to ' +
       'quarantine committed records before truncation.',
-    function* (source) {
-      return (yield* replicasInDoubt(source)).get('quarantine-blocked')!
-    },
+    ({ replicas }) => replicas.doubts.get('quarantine-blocked')!,
   ),
-  {
-    name: 'odradek_replicas_in_doubt',
-    type: 'gauge',
-    help:
-      'Number of replicas on this node whose integrity is in doubt, by kind of doubt. Each kind ' +
+  labelled(
+    'odradek_replicas_in_doubt',
+    'gauge',
+    'Number of replicas on this node whose integrity is in doubt, by kind of doubt. Each kind ' +
       'has an automatic remedy, except for storage-failed and missing-log.',
-    *collect(source, emit) {
-      for (const [kind, count] of yield* replicasInDoubt(source)) emit({ kind }, count)
-    },
-  },
+    'kind',
+    ({ replicas }) => replicas.doubts,
+  ),
   single(
     'odradek_replica_fetch_errors_total',
     'counter',
@@ -150,18 +145,4 @@ export const REPLICATION_FAMILIES: readonly Family[] = [...REPLICAS, ...QUORUM]
 function raftState({ node: { quorum, settings } }: Source): (typeof RAFT_STATES)[number] {
   const isVoter = quorum.voters.some(({ nodeId }) => nodeId === settings.nodeId)
   return isVoter || quorum.role !== 'follower' ? quorum.role : 'observer'
-}
-
-/** Includes the assigned replicas whose logs are not open. */
-function* replicasInDoubt({ node }: Source): Steps<Map<string, number>> {
-  const counts = new Map(Object.keys(RULES).map((kind) => [kind, 0]))
-  for (const { name, partitions } of node.partitions.image.topics.values()) {
-    yield* walk(partitions, ({ index, replicas }) => {
-      const doubts = node.store.doubtsOf(name, index)
-      if (doubts.length === 0 || !replicas.includes(node.settings.nodeId)) return
-      for (const kind of new Set(doubts.map((one) => one.kind)))
-        counts.set(kind, counts.get(kind)! + 1)
-    })
-  }
-  return counts
 }

@@ -98,11 +98,8 @@ const REQUESTS: readonly Family[] = [
     help:
       'Number of delayed requests, by operation: produce (waiting for replication), fetch ' +
       '(for records) or join (for other group members).',
-    *collect(source, emit) {
-      const { node } = source
-      let produces = 0
-      yield* source.eachReplica(({ writes }) => (produces += writes.waiting))
-      emit({ operation: 'produce' }, produces)
+    collect({ node, replicas }, emit) {
+      emit({ operation: 'produce' }, replicas.waitingProduces)
       emit({ operation: 'fetch' }, node.server.probe.waitingFetches)
       emit({ operation: 'join' }, node.census.latest.waitingJoins)
     },

@@ -9,7 +9,7 @@ import {
   AVAILABLE,
   WITHHELD,
 } from '../../kafka/coordinator/share/state-batches.ts'
-import { type Emit, type Family, labelled, type Source, single, walked } from './source.ts'
+import { type Emit, type Family, labelled, type Source, single } from './source.ts'
 
 const STATES = {
   available: AVAILABLE,
@@ -63,14 +63,17 @@ export const SHARE_GROUP_FAMILIES: readonly Family[] = [
     'Records that retention or DeleteRecords removed before their share group finished them.',
     (source) => probeOf(source).deleted,
   ),
-  walked(
-    'odradek_share_dead_letters_total',
-    'counter',
-    'Records that brokers and workers wrote to the dead-letter topics that this node leads.',
-    function* ({ node: { health }, clock }) {
-      return health.trends ? yield* health.trends.queues.countDeadLetters(clock.monotonicMs()) : 0
+  {
+    name: 'odradek_share_dead_letters_total',
+    type: 'counter',
+    help: 'Records that brokers and workers wrote to the dead-letter topics that this node leads.',
+    *collect({ node: { health }, clock }, emit) {
+      emit(
+        {},
+        health.trends ? yield* health.trends.queues.countDeadLetters(clock.monotonicMs()) : 0,
+      )
     },
-  ),
+  },
   single(
     'odradek_share_state_writes_failed_total',
     'counter',

@@ -6,18 +6,16 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Collection, Histogram, Labels, MetricType } from '../../base/metrics.ts'
 import { FixedLabels } from '../../base/real/exposition.ts'
-import { type Steps, walk } from '../../base/slices.ts'
+import { inBackground, type Steps, walk } from '../../base/slices.ts'
 import type { World } from '../../base/world.ts'
 import type { PartitionImage } from '../../kafka/metadata/image/image.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { GroupLags } from '../health/samples/group-lags.ts'
 import type { PartitionCounts } from '../health/samples/metadata.ts'
 import type { Node } from '../node.ts'
+import { ReplicaTotals } from './replica-totals.ts'
 
 export type Emit = (labels: Labels, value: number | Histogram) => void
-
-type Visit = (partition: Partition) => void
-export type ReadPartition = (partition: Partition) => number | undefined
 
 /** A metric family. Dashboards and alerts rely on its name, type and help text. */
 export interface Family {
@@ -39,6 +37,7 @@ export class Source {
   readonly certificateEndsMs: () => number | undefined
   readonly clock: Clock
   readonly lags: GroupLags
+  replicas = new ReplicaTotals()
   readonly #labels = new WeakMap<Partition, FixedLabels>()
   #load = performance.eventLoopUtilization()
   #loadAtMs = Number.NEGATIVE_INFINITY
@@ -49,6 +48,13 @@ export class Source {
     this.certificateEndsMs = () => deps.certificateEndsMs?.()
     this.clock = deps.clock
     this.lags = new GroupLags(node, deps.clock)
+  }
+
+  /** Takes the samples that the families read. Called before each scrape. */
+  async refresh(): Promise<void> {
+    await this.node.health.refresh()
+    await (this.level === 'none' ? this.node.census.take() : this.lags.refresh())
+    this.replicas = await inBackground(this.clock, ReplicaTotals.of(this.node))
   }
 
   /** `metrics.partition.level`, with 'auto' decided by the number of partitions here. */
@@ -70,38 +76,6 @@ export class Source {
 
   get counts(): PartitionCounts {
     return this.node.health.counts
-  }
-
-  /** Visits the partitions that this node leads. While it is fenced, it leads none. */
-  *eachLed(visit: Visit): Steps<void> {
-    const { partitions, settings } = this.node
-    if (partitions.image.brokers.get(settings.nodeId)?.isFenced) return
-    yield* this.eachReplica((partition) => partition.isLeader && visit(partition))
-  }
-
-  eachReplica(visit: Visit): Steps<void> {
-    return walk(this.node.partitions.all(), visit)
-  }
-
-  /** Adds up `read` for each topic. Undefined values are left out. */
-  *sumsByTopic(of: 'eachLed' | 'eachReplica', read: ReadPartition): Steps<Map<string, number>> {
-    const sums = new Map<string, number>()
-    yield* this[of]((partition) => {
-      const value = read(partition)
-      if (value !== undefined) sums.set(partition.topic, (sums.get(partition.topic) ?? 0) + value)
-    })
-    return sums
-  }
-
-  /** The directories of the logs that are offline after a storage failure. */
-  *failedLogs(): Steps<string[]> {
-    const failed = this.node.store.failedLogs().map(({ directory }) => directory)
-    yield* this.eachReplica(({ state, log }) => state === 'failed' && failed.push(log.directory))
-    return failed
-  }
-
-  *countFailedLogs(): Steps<number> {
-    return (yield* this.failedLogs()).length
   }
 
   get isController(): boolean {
@@ -135,29 +109,17 @@ export function single(
   return { name, type, help, collect }
 }
 
-/** Defines a family with a single series, whose value takes a walk over the partitions. */
-export function walked(
-  name: string,
-  type: MetricType,
-  help: string,
-  read: (source: Source) => Steps<number>,
-): Family {
-  function* collect(source: Source, emit: Emit): Steps<void> {
-    emit({}, yield* read(source))
-  }
-  return { name, type, help, collect }
-}
-
-/** Defines a family with a series for each topic, unless `sums` returns undefined. */
+/** Defines a family with a sum of `read` for each topic. */
 export function perTopic(
   name: string,
   type: MetricType,
   help: string,
-  sums: (source: Source) => Steps<Map<string, number>> | undefined,
+  partitionsOf: (source: Source) => Iterable<Partition>,
+  read: (partition: Partition, source: Source) => number | undefined,
 ): Family {
   function* collect(source: Source, emit: Emit): Steps<void> {
-    const steps = sums(source)
-    if (steps !== undefined) yield* walk(yield* steps, ([topic, sum]) => emit({ topic }, sum))
+    const sums = yield* sumsByTopic(partitionsOf(source), (one) => read(one, source))
+    yield* walk(sums, ([topic, sum]) => emit({ topic }, sum))
   }
   return { name, type, help, collect }
 }
@@ -193,12 +155,25 @@ export function perPartition(
   const collect: Family['collect'] = (source, emit) => {
     if (source.level !== 'partition') return
     const { topics } = source.node.partitions.image
-    return source.eachLed((partition) => {
+    return walk(source.replicas.led, (partition) => {
       const state = topics.get(partition.topic)?.partitions[partition.index]
       if (state !== undefined) emit(source.labelsOf(partition), read(partition, state))
     })
   }
   return { name, type, help, collect }
+}
+
+/** Undefined values are left out. */
+export function* sumsByTopic<T extends { readonly topic: string }>(
+  items: Iterable<T>,
+  read: (item: T) => number | undefined,
+): Steps<Map<string, number>> {
+  const sums = new Map<string, number>()
+  yield* walk(items, (item) => {
+    const value = read(item)
+    if (value !== undefined) sums.set(item.topic, (sums.get(item.topic) ?? 0) + value)
+  })
+  return sums
 }
 
 export const secondsOf = (ms: number | undefined) =>

@@ -2,7 +2,7 @@
 
 import type { TierPointer } from '../../storage/tier/format.ts'
 import type { Family } from './source.ts'
-import { labelled, perTopic, secondsOf, single } from './source.ts'
+import { labelled, perTopic, type Source, secondsOf, single } from './source.ts'
 
 function byOperation(name: string, help: string, field: 'requests' | 'errors'): Family {
   return labelled(name, 'counter', help, 'operation', ({ node }) =>
@@ -16,17 +16,11 @@ function byTopic(
   help: string,
   read: (pointer: TierPointer, highWatermark: number) => number,
 ): Family {
-  return perTopic(
-    name,
-    'gauge',
-    help,
-    (source) =>
-      source.node.tier &&
-      source.sumsByTopic('eachLed', ({ topic, index, highWatermark }) => {
-        const pointer = source.node.partitions.image.topics.get(topic)?.partitions[index]?.tier
-        return pointer && read(pointer, highWatermark)
-      }),
-  )
+  const led = ({ node, replicas }: Source) => (node.tier ? replicas.led : [])
+  return perTopic(name, 'gauge', help, led, ({ topic, index, highWatermark }, { node }) => {
+    const pointer = node.partitions.image.topics.get(topic)?.partitions[index]?.tier
+    return pointer && read(pointer, highWatermark)
+  })
 }
 
 export const TIER_FAMILIES: readonly Family[] = [
