@@ -162,6 +162,7 @@ export class ClusterMember {
       askLogEnds: (id, places) => this.logEnds.ask(id, places),
       announceHandovers: this.#serveHandovers().announce,
       internalReplicas: (topic) => internalReplicasOf(settings, topic),
+      busyTopics: () => this.#partitions?.busyTopics() ?? [],
       maybe: world.maybe,
     })
     const { quorum, controller } = this

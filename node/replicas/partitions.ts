@@ -399,6 +399,14 @@ export class Partitions implements DataPort {
     }
   }
 
+  /** Yields the topics that have a replica here with recent records. */
+  *busyTopics(): Generator<string> {
+    for (const { name, partitions } of this.#byName.values()) {
+      if (partitions.some((one) => one && one.log.upkeep.recentOffset < one.logEndOffset))
+        yield name
+    }
+  }
+
   /**
    * Copies a range of records for another node that is repairing its log. The log of a replica that
    * was reassigned to other nodes is used too, for as long as it is kept.

@@ -27,7 +27,12 @@ import type { Observer } from '../fitness/observer.ts'
 import { demotedNodes } from '../image/demoted-nodes.ts'
 import { type BrokerImage, isActive, type MetadataImage } from '../image/image.ts'
 import { ClusterRules } from '../partitions/cluster-rules.ts'
-import { isNeeded, nextRepairs, urgentRepairs } from '../partitions/leadership.ts'
+import {
+  CHANGES_PER_BATCH,
+  isNeeded,
+  nextRepairs,
+  urgentRepairs,
+} from '../partitions/leadership.ts'
 import { NotLeaderError } from '../quorum/quorum.ts'
 import { decideRegistration, unregistrationRecords } from './broker-registrations.ts'
 import {
@@ -49,6 +54,8 @@ export interface BrokerSessionsDeps {
   settings(): Settings
   /** The latest committed image that this node has applied. */
   image(): MetadataImage
+  /** The topics with recent writes, as far as this node knows. They are repaired first. */
+  busyTopics(): Iterable<string>
   /** Called when a step fails for any reason other than loss of leadership. */
   onError(error: unknown): void
   /** Fault injection hook for simulations; see `World`. */
@@ -223,12 +230,19 @@ export class BrokerSessions {
   }
 
   async #settleAll(): Promise<void> {
+    let busyNames: string[] | undefined
     while (this.#isUnsettled && this.#deps.decisions.leads) {
       this.#isUnsettled = false
       const count = await this.#deps.decisions.add((view) => {
         const limit = this.#deps.maybe?.('controller.repairs') === true ? 1 : undefined
         const rules = new ClusterRules(view.image, view.settings)
-        const urgent = urgentRepairs(rules, limit)
+        let urgent = urgentRepairs(rules, limit)
+        if (urgent.length === CHANGES_PER_BATCH) {
+          busyNames ??= [...this.#deps.busyTopics()]
+          const busy = busyNames.flatMap((name) => view.image.topics.get(name) ?? [])
+          const first = urgentRepairs(rules, limit, busy)
+          if (first.length > 0) urgent = first
+        }
         const records = urgent.length > 0 ? urgent : nextRepairs(rules, limit)
         return { records, result: records.length }
       }, true)

@@ -169,6 +169,8 @@ export interface ControllerDeps extends ObserverDeps {
   readonly askLogEnds?: AskLogEnds
   /** Announces successors to a leader. If undefined, planned handovers do not wait. */
   readonly announceHandovers?: AnnounceHandovers
+  /** See `BrokerSessionsDeps.busyTopics`. */
+  busyTopics?(): Iterable<string>
   readonly internalReplicas?: PlanningContext['internalReplicas']
 }
 
@@ -237,6 +239,7 @@ export class Controller implements ControllerPort {
       clock,
       image: () => quorum.image,
       settings: () => deps.settings(),
+      busyTopics: () => deps.busyTopics?.() ?? [],
       onError: (error) => this.#onError(error),
       ...(deps.maybe && { maybe: deps.maybe }),
     })

@@ -4,7 +4,7 @@
  * batches, and a new controller can finish what its predecessor started.
  */
 
-import type { PartitionImage } from '../image/image.ts'
+import type { PartitionImage, TopicImage } from '../image/image.ts'
 import { type MetadataRecord, NO_LEADER } from '../image/records.ts'
 import type { ClusterRules } from './cluster-rules.ts'
 import {
@@ -21,8 +21,11 @@ import {
 export const CHANGES_PER_BATCH = 250
 
 /** Yields one repair record for each unhealthy partition. */
-function* repairs(rules: ClusterRules): Generator<MetadataRecord> {
-  for (const topic of rules.image.topics.values()) {
+function* repairs(
+  rules: ClusterRules,
+  topics: Iterable<TopicImage> = rules.image.topics.values(),
+): Generator<MetadataRecord> {
+  for (const topic of topics) {
     const ofTopic = rules.of(topic.name)
     for (const partition of topic.partitions) {
       if (isHealthy(partition, ofTopic)) continue
@@ -38,8 +41,12 @@ export function nextRepairs(rules: ClusterRules, limit = CHANGES_PER_BATCH): Met
 }
 
 /** Like `nextRepairs`, without planned handovers, which would postpone the whole batch. */
-export function urgentRepairs(rules: ClusterRules, limit = CHANGES_PER_BATCH): MetadataRecord[] {
-  return take(repairs(rules), limit, (record) => plannedHandoverOf(record) === undefined)
+export function urgentRepairs(
+  rules: ClusterRules,
+  limit = CHANGES_PER_BATCH,
+  topics?: Iterable<TopicImage>,
+): MetadataRecord[] {
+  return take(repairs(rules, topics), limit, (record) => plannedHandoverOf(record) === undefined)
 }
 
 function take(
