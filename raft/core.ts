@@ -248,12 +248,11 @@ export class RaftCore {
   /** Replies to a stale leader with the current term, which makes it step down. */
   #respondToOldTerm(message: Message): void {
     if (!isLeaderMessage(message)) return
-    const { log, loopProgress, storage } = this.state
+    const { log, storage } = this.state
     const body: MessageBody = {
       type: 'heartbeat-response',
       round: 0,
       endOffset: log.endOffset,
-      progress: loopProgress,
       hasDiskSpace: storage.hasDiskSpace,
     }
     this.state.send(message.from, body)

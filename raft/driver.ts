@@ -348,7 +348,6 @@ export class RaftDriver {
     this.#isRunning = true
     try {
       const core = this.#core
-      core.state.loopProgress++
       core.tick(this.#options.clock.monotonicMs())
       const mailbox = this.#mailbox
       this.#mailbox = []

@@ -64,7 +64,7 @@ export class Follower {
   }
 
   heartbeat(message: HeartbeatMessage): void {
-    const { log, leaderId, loopProgress, storage } = this.#state
+    const { log, leaderId, storage } = this.#state
     assert(message.from === leaderId, 'heartbeats come from the leader')
     // The leader caps a heartbeat's commit position at what this follower has acknowledged, so the
     // two logs match up to that position.
@@ -74,7 +74,6 @@ export class Follower {
       type: 'heartbeat-response',
       round: message.round,
       endOffset: log.endOffset,
-      progress: loopProgress,
       hasDiskSpace: storage.hasDiskSpace,
     })
   }

@@ -125,8 +125,6 @@ export interface HeartbeatMessage extends Addressed {
   readonly commit: number
   /** Echoed in the response, which confirms leadership for ReadIndex. */
   readonly round: number
-  /** A counter that increases as long as the sender's event loop is running. */
-  readonly progress: number
 }
 
 export interface HeartbeatResponseMessage extends Addressed {
@@ -134,7 +132,6 @@ export interface HeartbeatResponseMessage extends Addressed {
   readonly round: number
   /** The sender's log end offset. */
   readonly endOffset: number
-  readonly progress: number
   /** Whether the sender has disk space for another entry. */
   readonly hasDiskSpace: boolean
 }

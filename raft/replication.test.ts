@@ -269,7 +269,7 @@ describe('raft/replication: what is acknowledged', () => {
     const group = ready()
     const { core } = group.get(1)
     const body = { from: 3, directoryId: directoryOf(3), to: 1, term: core.state.term } as const
-    const message = { ...body, type: 'heartbeat', commit: 0, round: 1, progress: 0 } as const
+    const message = { ...body, type: 'heartbeat', commit: 0, round: 1 } as const
     assert.throws(() => core.step(message), /at most one leader/)
   })
 

@@ -172,7 +172,7 @@ describe('raft: elections', () => {
       )
       const { nodeId: from, directoryId } = memberOf(1)
       const head = { from, directoryId, to: 2, term: 1 }
-      core.step({ ...head, type: 'heartbeat', commit: 0, round: 1, progress: 1 })
+      core.step({ ...head, type: 'heartbeat', commit: 0, round: 1 })
       const waitMs = core.deadlineMs
       assert.ok(waitMs >= min && waitMs <= max, `${waitMs} ms`)
       tenths.add(Math.floor((10 * (waitMs - min)) / (max - min + 1)))
@@ -389,7 +389,6 @@ describe('raft: reads and limits with concurrent events', () => {
       term: 1,
       commit: core.state.log.endOffset,
       round: 100,
-      progress: 1,
     }
     core.tick(group.nowMs)
     core.step(append)

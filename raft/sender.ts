@@ -132,16 +132,11 @@ export class Sender {
   }
 
   heartbeats(round: number): void {
-    const { log, loopProgress } = this.#state
+    const { log } = this.#state
     for (const progress of this.#progress.values()) {
       const commit = Math.min(progress.match, log.commit)
       assert(progress.match <= log.endOffset, 'no follower is ahead of the leader')
-      this.#state.send(progress.nodeId, {
-        type: 'heartbeat',
-        commit,
-        round,
-        progress: loopProgress,
-      })
+      this.#state.send(progress.nodeId, { type: 'heartbeat', commit, round })
       this.#noteCommit(progress, commit)
     }
   }

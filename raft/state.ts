@@ -47,8 +47,6 @@ export class RaftState {
   deadUntilMs = -1
   /** The earliest time at which a leader with a full disk may try another leadership transfer. */
   offerAgainMs = -1
-  /** A counter that increases as long as the event loop is running. Sent with heartbeats. */
-  loopProgress = 0
   messages: Message[] = []
   reads: ReadResult[] = []
   /** Nodes that another member reports as dead. */

@@ -55,11 +55,10 @@ const contents: Readonly<Record<MessageType, Record<string, fc.Arbitrary<unknown
     hintEnd: position,
     hintTerm: position,
   },
-  heartbeat: { commit: position, round: position, progress: position },
+  heartbeat: { commit: position, round: position },
   'heartbeat-response': {
     round: position,
     endOffset: position,
-    progress: position,
     hasDiskSpace: fc.boolean(),
   },
   snapshot: {

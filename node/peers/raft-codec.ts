@@ -102,7 +102,6 @@ export function fromProto(message: RaftMessage): Message {
       ...head,
       commit: integer(heartbeat.commit),
       round: integer(heartbeat.round),
-      progress: integer(heartbeat.progress),
     }
   }
   if (vote) {
@@ -162,7 +161,6 @@ function restFromProto(message: RaftMessage, head: Head): Message {
       ...head,
       round: integer(heartbeatResponse.round),
       endOffset: integer(heartbeatResponse.endOffset),
-      progress: integer(heartbeatResponse.progress),
       hasDiskSpace: heartbeatResponse.hasDiskSpace,
     }
   }

@@ -95,13 +95,11 @@ export interface RaftAppendResponse {
 export interface RaftHeartbeat {
   readonly commit: number
   readonly round: number
-  readonly progress: number
 }
 
 export interface RaftHeartbeatResponse {
   readonly round: number
   readonly endOffset: number
-  readonly progress: number
   readonly hasDiskSpace: boolean
 }
 
