@@ -70,8 +70,6 @@ export interface ClusterMemberDeps {
   readonly ignoresCase: boolean
   /** The last known cluster time; see ClusterTime. */
   readonly lastTimeMs: number | undefined
-  /** The node's lifecycle state, for status requests. */
-  state(): string
   /** Called about twice a second with whether slowness has made the metadata stale. */
   onStale(isStale: boolean): void
   onFatal(error: unknown): void
@@ -166,7 +164,7 @@ export class ClusterMember {
       maybe: world.maybe,
     })
     const { quorum, controller } = this
-    this.mesh.join({ quorum, controller, state: () => deps.state() })
+    this.mesh.join({ quorum, controller })
     this.session = this.mesh.openSession({
       registration: () => this.#registration(),
       delays: () => this.meter.delays(),

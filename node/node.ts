@@ -69,7 +69,6 @@ export class Node extends Components {
       const recovered = await recoverDirectories(locked)
       onRecovered?.()
       const joined = await joinCluster(recovered, {
-        state: () => node?.state ?? 'starting',
         onStale: (isStale) => node?.server.suspend(isStale),
         onFatal,
       })

@@ -136,7 +136,7 @@ export async function recoverDirectories(locked: Locked): Promise<Recovered> {
 /** Resolves when this node has applied all metadata committed so far and knows its cluster ID. */
 export async function joinCluster(
   recovered: Recovered,
-  callbacks: Pick<ClusterMemberDeps, 'state' | 'onStale' | 'onFatal'>,
+  callbacks: Pick<ClusterMemberDeps, 'onStale' | 'onFatal'>,
 ): Promise<Joined> {
   const { world, settings, store, claim, held } = recovered
   const users = settings.optionalText('sasl.first.users')

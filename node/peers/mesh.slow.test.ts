@@ -189,17 +189,14 @@ describe('node/peers/mesh', () => {
     await world.runUntil(() => demotion() === undefined, 5000)
   })
 
-  it('reports its state', async () => {
+  it('reports its leader and the end of its metadata log', async () => {
     const { world, follower } = cluster
     const leader = cluster.leader!
     const request = statusRequest.encode({ hello: helloOf(follower.self, leader.id) })
     const response = follower.mesh.peer(leader.id).call(CLUSTER_STATUS, request, 1000)
     const status = statusResponse.decode(await world.complete(response))
-    assert.deepEqual(
-      [status.state, status.leaderId, status.hello?.nodeId],
-      ['running', leader.id, leader.id],
-    )
-    assert.equal(status.appliedOffset, leader.quorum.image.offset)
+    assert.deepEqual([status.leaderId, status.hello?.nodeId], [leader.id, leader.id])
+    assert.equal(status.logEndOffset, leader.quorum.nextOffset)
   })
 })
 

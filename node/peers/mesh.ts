@@ -80,8 +80,6 @@ export interface MeshQuorum
 export interface Membership {
   readonly quorum: MeshQuorum
   readonly controller: Pick<Controller, 'ask' | 'api' | 'heartbeat' | 'nodeIsDead'>
-  /** The node's status, for `cluster/status`. */
-  state(): string
 }
 
 export type SessionOptions = Pick<
@@ -95,7 +93,6 @@ export class Mesh {
   readonly transport: PeerRaftTransport
   readonly time: ClusterTime
   readonly #deps: MeshDeps
-  readonly #startedAtMs: number
   #membership: Membership | undefined
   readonly #confirmation: Confirmation
   #client: ControllerClient | undefined
@@ -109,7 +106,6 @@ export class Mesh {
     const { clock, logger, rpc } = deps
     this.#deps = deps
     const self = { ...deps.self, voterIds: deps.voters.map(({ id }) => id) }
-    this.#startedAtMs = clock.monotonicMs()
     this.#confirmation = new Confirmation(self.nodeId, () => this.#membership?.quorum)
     this.peers = new Peers({
       clock,
@@ -298,23 +294,18 @@ export class Mesh {
   }
 
   async #status(request: StatusRequest): Promise<Omit<StatusResponse, 'hello'>> {
-    const { clock } = this.#deps
     const { appliedOffset, withinMs, wantsNodes } = request
     assert(this.#membership !== undefined, 'status requests are routed only after join()')
-    const { quorum, state } = this.#membership
+    const { quorum } = this.#membership
     if (withinMs > 0 && appliedOffset > quorum.image.offset) {
-      // Respond even after a timeout: the response carries the applied offset.
+      // Respond even after a timeout, because the caller only waits as a courtesy to its client.
       await quorum
         .whenApplied(appliedOffset, Math.min(withinMs, STATUS_WAIT_MAX_MS))
         .catch(() => {})
     }
     return {
-      state: state(),
       leaderId: quorum.leaderId,
-      leaderEpoch: quorum.leaderEpoch,
-      appliedOffset: quorum.image.offset,
       logEndOffset: quorum.nextOffset,
-      uptimeMs: Math.floor(clock.monotonicMs() - this.#startedAtMs),
       nodes: wantsNodes
         ? [...this.#addresses].map(([id, { host, port }]) => ({ id, host, port }))
         : [],

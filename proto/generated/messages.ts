@@ -244,12 +244,8 @@ export interface StatusRequest {
 
 export interface StatusResponse {
   readonly hello: Hello | null
-  readonly state: string
   readonly leaderId: number
-  readonly leaderEpoch: number
-  readonly appliedOffset: number
   readonly logEndOffset: number
-  readonly uptimeMs: number
   readonly nodes: readonly NodeAddress[]
 }
 

@@ -74,7 +74,7 @@ export class ControlNode {
       links: () => mesh.peers.reports.graph,
       silentFor: () => (quorum.overlapsLease ? new Map() : mesh.peers.silentFor()),
     })
-    mesh.join({ quorum, controller: this.controller, state: () => 'running' })
+    mesh.join({ quorum, controller: this.controller })
     this.session = mesh.openSession({
       registration: () =>
         registrationRequest({
