@@ -378,7 +378,6 @@ export class ClusterMember {
       rack: settings.optionalText('broker.rack'),
       endpoints: [...this.#advertised(), ...this.#ownAddress()],
       directoryIds: claim.logDirectoryIds,
-      previousEpoch: -1,
       leaseMs: this.session.timeoutMs,
       keyIds: this.vault?.().keyIds,
       servesRegistry: settings.address('schema.registry.address') !== undefined,

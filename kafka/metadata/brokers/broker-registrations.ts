@@ -4,10 +4,10 @@
  * starts fenced, and is unfenced by the first heartbeat that shows it has caught up.
  *
  * Before a registration takes effect, replicas that may have lost data leave the ISR and the ELR.
- * These are replicas whose log directory is gone and, after an unclean shutdown, replicas of topics
- * that acknowledge writes without an fsync. A replica of a topic with `flush=group` keeps
- * everything it acknowledged. The last complete replica stays offline while its directory is
- * missing, because the directory may come back.
+ * These are replicas whose log directory is gone, and replicas of topics that acknowledge writes
+ * without an fsync (decision 3). A replica of a topic with `flush=group` keeps everything it
+ * acknowledged. The last complete replica stays offline while its directory is missing, because the
+ * directory may come back.
  */
 
 import {
@@ -53,8 +53,6 @@ export interface Registration {
     securityProtocol?: number
   }[]
   readonly directoryIds: readonly string[]
-  /** The previous broker epoch after a clean shutdown, otherwise -1. */
-  readonly previousEpoch: number
   /** The IDs of the keys in the broker's `secrets.key.file`. */
   readonly keyIds?: readonly string[] | undefined
   readonly servesRegistry?: boolean
@@ -81,7 +79,7 @@ export function registrationRequest(registration: Registration): BrokerRegistrat
     rack: registration.rack,
     isMigratingZkBroker: false,
     logDirs: [...registration.directoryIds].sort(),
-    previousBrokerEpoch: registration.previousEpoch,
+    previousBrokerEpoch: -1,
   }
 }
 
@@ -190,7 +188,7 @@ function leavingRecords(
   }
   const fences = records.length
   const rules = new ClusterRules(image, view.settings)
-  const previous = new PreviousReplicas(before, request)
+  const previous = new PreviousReplicas(request)
   for (const topic of image.topics.values()) {
     const ofTopic = rules.of(topic.name)
     for (const partition of topic.partitions) {
@@ -206,13 +204,11 @@ function leavingRecords(
 
 class PreviousReplicas {
   readonly #id: number
-  readonly #isClean: boolean
   readonly #directories: readonly string[]
   readonly #only: string
 
-  constructor(before: BrokerImage | undefined, request: BrokerRegistrationRequest) {
+  constructor(request: BrokerRegistrationRequest) {
     this.#id = request.brokerId
-    this.#isClean = before !== undefined && request.previousBrokerEpoch === before.epoch
     this.#directories = request.logDirs
     this.#only = directoryOn(request)
   }
@@ -232,7 +228,7 @@ class PreviousReplicas {
     // Mutation test: empty-disk-stays-in-isr
     if (isGone && !isAwaited) return { lost: self, directories }
     if (isFailed) return rules.isDurable ? { directories } : { uncertain: self, directories }
-    return this.#isClean || rules.isDurable ? undefined : { uncertain: self }
+    return rules.isDurable ? undefined : { uncertain: self }
   }
 }
 

@@ -110,7 +110,6 @@ export class ControllerFixture {
       rack: null,
       endpoints: [{ name: 'PLAINTEXT', host: 'localhost', port: 9092 + id }],
       directoryIds: [idOf(100 + id)],
-      previousEpoch: -1,
       keyIds: this.#vault?.().keyIds,
       ...more,
     }

@@ -315,7 +315,6 @@ export class ControllerModel {
       rack: null,
       endpoints: [],
       directoryIds: disks.ids,
-      previousEpoch: end === 'clean' ? (before?.epoch ?? -1) : -1,
     })
     const { records, result } = decideRegistration(this.#view, request, false)
     assert(result.response.errorCode === 0 && !result.isUnfinished, 'it is registered')

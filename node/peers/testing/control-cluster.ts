@@ -87,7 +87,6 @@ export class ControlNode {
             { name: 'CONTROLLER', host: `node-${id}`, port: PORT },
           ],
           directoryIds: [self.directoryId],
-          previousEpoch: -1,
         }),
       heartbeatMs: 200,
       registrationTimeoutMs: 60_000,
