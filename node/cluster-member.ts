@@ -33,7 +33,6 @@ import {
   CLUSTER_RANGE,
   REPLICATION_FETCH,
 } from '../proto/methods.ts'
-import { RpcReplicaTransport } from '../replication/stream/transport.ts'
 import { ImageAuthorizer } from './adapters/image-authorizer.ts'
 import { NodeUsers } from './adapters/users.ts'
 import { internalReplicasOf } from './coordination/internal-replicas.ts'
@@ -278,10 +277,6 @@ export class ClusterMember {
     server.routeStream(REPLICATION_FETCH, (remote, stream) =>
       partitions.service.accept(stream, remote.nodeId),
     )
-  }
-
-  replicaTransport(): RpcReplicaTransport {
-    return new RpcReplicaTransport((nodeId) => this.mesh.peer(nodeId))
   }
 
   async stop(): Promise<void> {

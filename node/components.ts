@@ -15,6 +15,7 @@ import type { RaftQuorum } from '../kafka/metadata/quorum/raft-quorum.ts'
 import type { SchemaRegistry } from '../kafka/registry/registry.ts'
 import { KafkaServer } from '../kafka/server/listener.ts'
 import type { AdmitState } from '../kafka/state-budget.ts'
+import { REPLICATION_FETCH } from '../proto/methods.ts'
 import type { RaftProbe } from '../raft/probe.ts'
 import type { Partition } from '../replication/partition.ts'
 import { ReplicationProbe } from '../replication/probe.ts'
@@ -276,7 +277,7 @@ function partitionsOf(
       logger,
       probe: replicationProbe,
       settingsOf: (topic) => cycles.withValidation(topic, settingsOf(topic, member)),
-      peers: member.replicaTransport(),
+      openStream: (id, handler) => member.mesh.peer(id).stream(REPLICATION_FETCH, handler),
       controller: member.client,
       directories: marks,
       tier,

@@ -106,11 +106,10 @@ class Fixture {
           await delay(clock, this.verifyMs)
           return noCopy('INTACT', fromOffset + 1)
         },
-        peers: {
-          open: (leaderId) => {
-            this.opened.push(leaderId)
-            return undefined
-          },
+        openStream: (leaderId, handler) => {
+          this.opened.push(leaderId)
+          clock.soon(() => handler.onClose(undefined))
+          return { remote: '', send: () => false, end() {}, cancel() {} }
         },
         controller: new FakeController()
           .on(reportFailedReplica, async (report) => {

@@ -26,6 +26,7 @@ import {
 } from '../../kafka/metadata/image/image.ts'
 import { isCounted } from '../../kafka/metadata/partitions/partition-change.ts'
 import { objectToLeader } from '../../kafka/metadata/partitions/replica-apis.ts'
+import type { FetcherDeps } from '../../replication/follower/fetcher.ts'
 import { Fetchers } from '../../replication/follower/fetcher-manager.ts'
 import { ObjectionQueue } from '../../replication/follower/objection.ts'
 import { ReplicaService } from '../../replication/leader/service.ts'
@@ -34,7 +35,6 @@ import { Partition } from '../../replication/partition.ts'
 import type { ReplicationProbe } from '../../replication/probe.ts'
 import { copyRange, noCopy } from '../../replication/repair/range-copy.ts'
 import type { Replica } from '../../replication/role.ts'
-import type { ReplicaTransport } from '../../replication/stream/transport.ts'
 import { Starts } from '../../storage/log/concurrency.ts'
 import type { PartitionLog } from '../../storage/log/partition-log.ts'
 import type { RangeCopy, RangeRequest } from '../../storage/log/repair/range-messages.ts'
@@ -83,7 +83,7 @@ export interface PartitionsDeps extends Omit<ReplicaContext, 'image' | 'brokerEp
   readonly probe: ReplicationProbe
   settingsOf(topic: string): TopicSettings
   /** Opens streams to the leaders of the partitions that this node follows. */
-  readonly peers: ReplicaTransport
+  readonly openStream: FetcherDeps['openStream']
   readonly directories: DirectoryFacts
   readonly tier?: TierAccess | undefined
   /** The current value of `replica.lag.time.max.ms`. */
@@ -144,7 +144,7 @@ export class Partitions implements DataPort {
   constructor(deps: PartitionsDeps, image: MetadataImage) {
     this.#deps = deps
     this.#image = image
-    const { nodeId, clock, turn, logger, probe, controller } = deps
+    const { nodeId, clock, turn, logger, probe, controller, openStream } = deps
     const brokerEpoch = () => this.#brokerEpoch
     this.#starts = new Starts(clock)
     this.#waiting = new PeriodicChecks({
@@ -184,7 +184,7 @@ export class Partitions implements DataPort {
     })
     const shared = { clock, turn, logger, probe, sizeDivisor: deps.sizeDivisor }
     this.#partitionDeps = this.#createPartitionDeps(context)
-    this.#fetchers = new Fetchers({ ...shared, nodeId, transport: deps.peers, brokerEpoch })
+    this.#fetchers = new Fetchers({ ...shared, nodeId, openStream, brokerEpoch })
     this.service = new ReplicaService({
       ...shared,
       find,

@@ -17,7 +17,6 @@ import { OFFSET_OUT_OF_RANGE } from '../../base/wire/errors.ts'
 import type { Partition } from '../partition.ts'
 import type { ReplicationProbe } from '../probe.ts'
 import { type LeaderSink, MessageWriter, readLeaderMessage } from '../stream/messages.ts'
-import type { ReplicaTransport } from '../stream/transport.ts'
 import { Followed } from './follower.ts'
 
 /**
@@ -40,11 +39,15 @@ export interface FetcherDeps {
   readonly turn: Turn
   readonly logger: Logger
   readonly probe: ReplicationProbe
-  readonly transport: ReplicaTransport
   /** See `World.sizeDivisor`. */
   readonly sizeDivisor?: number | undefined
   /** This node's broker epoch, or -1 while it is not registered. */
   brokerEpoch(): number
+  /**
+   * Opens the one stream to a leader. Its messages arrive in order and exactly once, or it closes,
+   * as it also does if the leader is down. The next stream may reach another process.
+   */
+  openStream(leaderId: number, handler: RpcStreamHandler): RpcStream
 }
 
 /** Each stream has its own handler, so that messages from an earlier stream can be ignored. */
@@ -180,13 +183,12 @@ export class Fetcher implements LeaderSink, Flushable {
     this.#creditedBytes = 0
     // Connect only with a broker epoch. The leader needs it to tell this process from an earlier
     // process of the same node.
-    const isKnown = this.#deps.brokerEpoch() >= 0
-    const handler = new FetchStream(this)
-    handler.stream = isKnown ? this.#deps.transport.open(this.leaderId, handler) : undefined
-    if (handler.stream === undefined) {
+    if (this.#deps.brokerEpoch() < 0) {
       this.#connectLater()
       return
     }
+    const handler = new FetchStream(this)
+    handler.stream = this.#deps.openStream(this.leaderId, handler)
     assert(this.#byHandle.size === 0, 'no handle is left from the previous stream')
     this.#stream = handler
     this.#streamCount++

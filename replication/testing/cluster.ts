@@ -18,7 +18,6 @@ import { Partition } from '../partition.ts'
 import { ReplicationProbe } from '../probe.ts'
 import { noCopy } from '../repair/range-copy.ts'
 import type { Leadership, Replica } from '../role.ts'
-import { REPLICATION_METHOD, RpcReplicaTransport } from '../stream/transport.ts'
 import { TestController } from './controller.ts'
 import { defaultDeps } from './default-deps.ts'
 
@@ -28,6 +27,7 @@ export const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAAAQ'
 const PORT = 7000
 const UPKEEP_MS = 20
 
+const REPLICATION_METHOD = 'replication/fetch'
 const RANGE_METHOD = 'cluster/range'
 const serialize = (value: object) => Buffer.from(JSON.stringify(value))
 const deserialize = (bytes: Buffer) =>
@@ -123,7 +123,7 @@ export class TestNode {
     this.fetchers = new Fetchers({
       ...deps,
       nodeId: this.nodeId,
-      transport: new RpcReplicaTransport((nodeId) => this.peerOf(nodeId)),
+      openStream: (nodeId, handler) => this.peerOf(nodeId).stream(REPLICATION_METHOD, handler),
       brokerEpoch: () => this.brokerEpoch,
     })
     this.#server = await rpc.serve(

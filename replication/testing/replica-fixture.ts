@@ -167,7 +167,7 @@ export class ReplicaFixture {
     }
     this.fetchers = new Fetchers({
       ...node,
-      transport: { open },
+      openStream: open,
       brokerEpoch: () => this.brokerEpoch,
     })
     this.deps = {
