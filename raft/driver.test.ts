@@ -5,7 +5,8 @@ import { SimClock } from '../base/sim/clock.ts'
 import { SimRandom } from '../base/sim/random.ts'
 import { Scheduler } from '../base/sim/scheduler.ts'
 import { SEED } from '../base/testing/test-run.ts'
-import { NotLeading, ProposalRejected, RaftDriver, WaitTimeout } from './driver.ts'
+import { RaftDriver } from './driver.ts'
+import { NotLeaderError, ProposalRefusedError, QuorumTimeoutError } from './errors.ts'
 import type { Message } from './messages.ts'
 import type { RaftTiming } from './options.ts'
 import { type Snapshot, StorageFull } from './storage.ts'
@@ -244,18 +245,18 @@ describe('raft/driver', () => {
     const nodes = new Nodes([1, 2, 3])
     const leader = await nodes.start()
     for (const node of nodes.nodes.values()) {
-      if (node !== leader) await assert.rejects(nodes.propose(node, 'x'), NotLeading)
+      if (node !== leader) await assert.rejects(nodes.propose(node, 'x'), NotLeaderError)
     }
     await nodes.stop()
-    await assert.rejects(nodes.propose(leader, 'x'), NotLeading)
+    await assert.rejects(nodes.propose(leader, 'x'), NotLeaderError)
   })
 
   it('rejects proposals that are too large or too many', async () => {
     const nodes = new Nodes([1, 2, 3], { entryBytesMax: 10, uncommittedMax: 2 })
     const leader = await nodes.start()
-    await assert.rejects(nodes.propose(leader, 'x'.repeat(11)), ProposalRejected)
+    await assert.rejects(nodes.propose(leader, 'x'.repeat(11)), ProposalRefusedError)
     const good = [nodes.propose(leader, 'a'), nodes.propose(leader, 'b')]
-    await assert.rejects(nodes.propose(leader, 'c'), ProposalRejected)
+    await assert.rejects(nodes.propose(leader, 'c'), ProposalRefusedError)
     await nodes.scheduler.complete(Promise.all(good))
     await nodes.stop()
   })
@@ -285,7 +286,7 @@ describe('raft/driver', () => {
     const { leaderId } = leader.driver.status
     nodes.isLost = ({ from, to }) => from === leaderId || to === leaderId
     const lost = nodes.propose(leader, 'lost')
-    await assert.rejects(nodes.scheduler.complete(lost), NotLeading)
+    await assert.rejects(nodes.scheduler.complete(lost), NotLeaderError)
     const next = await nodes.leader()
     assert.notEqual(next, leader)
     await nodes.scheduler.complete(nodes.propose(next, 'kept'))
@@ -358,9 +359,12 @@ describe('raft/driver', () => {
   it('times out pending waits', async () => {
     const nodes = new Nodes([1, 2, 3])
     const leader = await nodes.start()
-    await assert.rejects(nodes.scheduler.complete(leader.driver.whenApplied(99, 20)), WaitTimeout)
+    await assert.rejects(
+      nodes.scheduler.complete(leader.driver.whenApplied(99, 20)),
+      QuorumTimeoutError,
+    )
     nodes.isLost = () => true
-    await assert.rejects(nodes.scheduler.complete(leader.driver.readIndex(20)), WaitTimeout)
+    await assert.rejects(nodes.scheduler.complete(leader.driver.readIndex(20)), QuorumTimeoutError)
     await nodes.stop()
   })
 
@@ -381,11 +385,11 @@ describe('raft/driver', () => {
     const leader = await nodes.start()
     nodes.add(4, [1, 2, 3]).driver.start()
     await nodes.scheduler.runFor(800)
-    await assert.rejects(leader.driver.changeVoters([]), ProposalRejected)
+    await assert.rejects(leader.driver.changeVoters([]), ProposalRefusedError)
     await nodes.scheduler.complete(leader.driver.changeVoters([1, 2, 3, 4].map(memberOf)))
     assert.equal(leader.driver.status.membership.voters.length, 4)
     assert.equal(leader.driver.replicas().filter(({ isVoter }) => isVoter).length, 3)
-    await assert.rejects(nodes.get(4).driver.changeVoters([memberOf(1)]), NotLeading)
+    await assert.rejects(nodes.get(4).driver.changeVoters([memberOf(1)]), NotLeaderError)
     await nodes.stop()
   })
 
@@ -393,7 +397,7 @@ describe('raft/driver', () => {
     const nodes = new Nodes([1, 2, 3])
     const leader = await nodes.start()
     await nodes.scheduler.runFor(300)
-    await assert.rejects(leader.driver.transferLeadership(9), ProposalRejected)
+    await assert.rejects(leader.driver.transferLeadership(9), ProposalRefusedError)
     const { leaderId } = leader.driver.status
     const to = [1, 2, 3].find((id) => id !== leaderId)!
     nodes.isLost = (message) => message.type === 'timeout-now'
@@ -476,7 +480,7 @@ describe('raft/driver', () => {
       (error: unknown) => error,
     )
     await nodes.stop()
-    assert.ok((await waiting) instanceof NotLeading)
+    assert.ok((await waiting) instanceof NotLeaderError)
     let sent = 0
     nodes.isLost = () => ++sent > 0
     await nodes.scheduler.runFor(5000)
@@ -529,13 +533,13 @@ describe('raft/driver', () => {
       driver.peerIsDead(leaderId)
       driver.dropBefore(1)
       await driver.stop()
-      await assert.rejects(driver.readIndex(100), NotLeading)
-      await assert.rejects(driver.whenApplied(0, 100), NotLeading)
+      await assert.rejects(driver.readIndex(100), NotLeaderError)
+      await assert.rejects(driver.whenApplied(0, 100), NotLeaderError)
       await assert.rejects(
         driver.propose(1, () => Buffer.from('a')),
-        NotLeading,
+        NotLeaderError,
       )
-      await assert.rejects(driver.changeVoters([memberOf(1)]), NotLeading)
+      await assert.rejects(driver.changeVoters([memberOf(1)]), NotLeaderError)
       assert.deepEqual(observe(), before)
       assert.equal(nodes.wakeups, wakeups)
     }
@@ -546,7 +550,7 @@ describe('raft/driver', () => {
       const nodes = new Nodes([1])
       const leader = await nodes.start()
       const { commit } = leader.driver.status
-      const rejected = assert.rejects(nodes.propose(leader, 'a'), NotLeading)
+      const rejected = assert.rejects(nodes.propose(leader, 'a'), NotLeaderError)
       await nodes.scheduler.runUntil(() => leader.storage.underWay > 0, 10)
       leader.storage.failure = failure
       await nodes.stop()
@@ -660,7 +664,7 @@ describe('raft/driver', () => {
     const { driver, storage } = old
     const { leaderId, term } = driver.status
     nodes.isLost = ({ from, to }) => from === leaderId || to === leaderId
-    await nodes.scheduler.complete(assert.rejects(nodes.propose(old, 'a'), NotLeading))
+    await nodes.scheduler.complete(assert.rejects(nodes.propose(old, 'a'), NotLeaderError))
     assert.deepEqual(old.leaderships, [`leads ${term}`, `led ${term}`])
     await nodes.leader()
     storage.takeSnapshot(1, driver.membershipAt(1), Buffer.from('state'))
@@ -693,7 +697,7 @@ describe('raft/driver', () => {
     const leader = await nodes.start()
     nodes.isLost = ({ type }) => type === 'timeout-now'
     await nodes.scheduler.complete(
-      assert.rejects(leader.driver.transferLeadership(-1), WaitTimeout),
+      assert.rejects(leader.driver.transferLeadership(-1), QuorumTimeoutError),
       2000,
     )
     nodes.isLost = () => false

@@ -15,6 +15,7 @@ import { RAFT_MAILBOX_BYTES_MAX } from '../base/size-limits.ts'
 import { RaftCore } from './core.ts'
 import { RaftDisk } from './disk.ts'
 import type { Founding } from './election.ts'
+import { NotLeaderError, ProposalRefusedError } from './errors.ts'
 import { Handovers } from './handovers.ts'
 import {
   type Entry,
@@ -27,7 +28,7 @@ import {
 } from './messages.ts'
 import { DEFAULT_TIMING, type EntryCodec, type RaftTiming } from './options.ts'
 import { RaftProbe } from './probe.ts'
-import { NotLeading, Proposals } from './proposals.ts'
+import { Proposals } from './proposals.ts'
 import { isVoter } from './quorum.ts'
 import { isEmpty, type Ready } from './ready.ts'
 import { RoundTrips } from './round-trips.ts'
@@ -35,9 +36,6 @@ import type { RaftStorage, Snapshot } from './storage.ts'
 import type { RaftTransport } from './transport.ts'
 import { VoterSetLogger } from './voter-set-logger.ts'
 import { Waits } from './waits.ts'
-
-export { NotLeading, ProposalRejected } from './proposals.ts'
-export { WaitTimeout } from './waits.ts'
 
 export interface StateMachine {
   /** Receives each committed entry once, in log order. Must not throw. */
@@ -201,7 +199,7 @@ export class RaftDriver {
 
   /** Stops without notifying the peers, and resolves when the storage is idle. Idempotent. */
   async stop(): Promise<void> {
-    this.#halt(new NotLeading('the node has stopped'))
+    this.#halt(new NotLeaderError('the node has stopped'))
     await this.#disk.settled()
   }
 
@@ -237,13 +235,13 @@ export class RaftDriver {
   /**
    * Proposes an entry on the leader. `encode` is called synchronously and returns the entry in its
    * on-disk format. Resolves with the entry's end offset once it is committed and applied locally.
-   * Rejects with `NotLeading`, `ProposalRejected` or a storage error.
+   * Rejects with `NotLeaderError`, `ProposalRefusedError` or a storage error.
    */
   propose(count: number, encode: (baseOffset: number, term: number) => Buffer): Promise<number> {
     this.#tick()
     const { state, leader } = this.#core
     if (this.#isStopped || leader === undefined) {
-      return Promise.reject(new NotLeading('this node is not the quorum leader'))
+      return Promise.reject(new NotLeaderError('this node is not the quorum leader'))
     }
     const { term, log } = state
     const fault = this.#core.propose(count, encode(log.endOffset, term))
@@ -262,7 +260,7 @@ export class RaftDriver {
    * sending one immediately.
    */
   readIndex(timeoutMs: number, isPatient = false): Promise<number> {
-    if (this.#isStopped) return Promise.reject(new NotLeading('the node has stopped'))
+    if (this.#isStopped) return Promise.reject(new NotLeaderError('the node has stopped'))
     this.#tick()
     const { context, promise } = this.#waits.read(timeoutMs)
     this.#core.readIndex(context, isPatient)
@@ -271,14 +269,14 @@ export class RaftDriver {
   }
 
   whenApplied(endOffset: number, timeoutMs: number): Promise<void> {
-    if (this.#isStopped) return Promise.reject(new NotLeading('the node has stopped'))
+    if (this.#isStopped) return Promise.reject(new NotLeaderError('the node has stopped'))
     return this.#waits.applied(this.#core.state.log.applied, endOffset, timeoutMs)
   }
 
   /** Transfers leadership, to the most up-to-date voter if `nodeId` is -1. Rejects on timeout. */
   transferLeadership(nodeId: number): Promise<void> {
     const fault = this.#isStopped ? 'the node has stopped' : this.#core.transfer(nodeId)
-    if (fault !== undefined) return Promise.reject(Proposals.refusal('transfer', fault))
+    if (fault !== undefined) return Promise.reject(new ProposalRefusedError(fault))
     this.#schedule()
     return this.#handovers.transfer()
   }
@@ -286,10 +284,10 @@ export class RaftDriver {
   /** Resolves when the new voters are committed. */
   changeVoters(voters: readonly Member[]): Promise<void> {
     if (this.#isStopped || this.#core.leader === undefined) {
-      return Promise.reject(new NotLeading('this node is not the quorum leader'))
+      return Promise.reject(new NotLeaderError('this node is not the quorum leader'))
     }
     const fault = this.#core.changeVoters(voters)
-    if (fault !== undefined) return Promise.reject(Proposals.refusal('voters', fault))
+    if (fault !== undefined) return Promise.reject(new ProposalRefusedError(fault))
     this.#schedule()
     return this.#handovers.change(this.#core.state.term)
   }

@@ -1,10 +1,9 @@
 /** Tracks callers that are waiting for a membership change or a leadership transfer. */
 import { assert } from '../base/assert.ts'
 import type { RaftCore } from './core.ts'
+import { NotLeaderError, QuorumTimeoutError } from './errors.ts'
 import { NO_MEMBER_ID } from './messages.ts'
-import { NotLeading } from './proposals.ts'
 import { isJoint } from './quorum.ts'
-import { WaitTimeout } from './waits.ts'
 
 interface Wait {
   resolve(): void
@@ -38,9 +37,9 @@ export class Handovers {
     this.#changes = this.#changes.filter((change) => {
       assert(change.term <= term, 'terms never decrease')
       if (leader === undefined && !isDone)
-        change.reject(new NotLeading('this node is no longer the quorum leader'))
+        change.reject(new NotLeaderError('this node is no longer the quorum leader'))
       else if (change.term !== term)
-        change.reject(new NotLeading('the quorum leader changed during the request'))
+        change.reject(new NotLeaderError('the quorum leader changed during the request'))
       else if (isDone) change.resolve()
       else return true
       return false
@@ -49,7 +48,7 @@ export class Handovers {
 
   #settleTransfers(leader: RaftCore['leader']): void {
     if (leader !== undefined && leader.transferTo !== NO_MEMBER_ID) return
-    const fault = new WaitTimeout('the leadership transfer timed out')
+    const fault = new QuorumTimeoutError('the leadership transfer timed out')
     for (const { resolve, reject } of this.#transfers.splice(0)) {
       if (leader === undefined) resolve()
       else reject(fault)

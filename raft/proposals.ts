@@ -1,16 +1,7 @@
 /** The leader's pending proposals, in log order. */
 import { assert } from '../base/assert.ts'
+import { NotLeaderError, ProposalRefusedError } from './errors.ts'
 import type { ProposalFault } from './leader.ts'
-
-/** Leadership was lost or the member stopped. The proposal may or may not have been committed. */
-export class NotLeading extends Error {
-  override readonly name = 'NotLeading'
-}
-
-/** The request was rejected before any append, such as a proposal that exceeds a limit. */
-export class ProposalRejected extends Error {
-  override readonly name = 'ProposalRejected'
-}
 
 interface Proposal {
   readonly endOffset: number
@@ -28,10 +19,10 @@ const MESSAGES: Record<Exclude<ProposalFault, 'transfer' | 'not-established'>, s
 export class Proposals {
   #waiting: Proposal[] = []
 
-  static refusal(fault: ProposalFault | 'not-leader' | 'voters', message?: string): Error {
-    if (message !== undefined) return new ProposalRejected(message)
-    if (fault === 'too-large' || fault === 'too-many') return new ProposalRejected(MESSAGES[fault])
-    return new NotLeading('the quorum leader was just elected or is transferring leadership')
+  static refusal(fault: ProposalFault | 'not-leader'): Error {
+    return fault === 'too-large' || fault === 'too-many'
+      ? new ProposalRefusedError(MESSAGES[fault])
+      : new NotLeaderError('the quorum leader was just elected or is transferring leadership')
   }
 
   add(endOffset: number, term: number, sinceMs: number): Promise<number> {
@@ -68,7 +59,7 @@ export class Proposals {
     let count = 0
     while (count < this.#waiting.length && this.#waiting[count]!.term < term) count++
     if (count === 0) return
-    const error = new NotLeading(message)
+    const error = new NotLeaderError(message)
     for (const proposal of this.#waiting.splice(0, count)) proposal.reject(error)
   }
 

@@ -1,12 +1,7 @@
 /** Tracks callers that wait, with a timeout, for an offset to be applied or for a read index. */
 import { assert } from '../base/assert.ts'
 import type { Clock, Timer } from '../base/clock.ts'
-import { NotLeading } from './proposals.ts'
-
-/** A wait timed out. */
-export class WaitTimeout extends Error {
-  override readonly name = 'WaitTimeout'
-}
+import { NotLeaderError, QuorumTimeoutError } from './errors.ts'
 
 interface Wait<T> {
   readonly timer: Timer
@@ -34,7 +29,7 @@ export class Waits {
     const promise = new Promise<number>((resolve, reject) => {
       const timer = this.#clock.after(timeoutMs, () => {
         this.#reads.delete(context)
-        reject(new WaitTimeout('timed out waiting for the quorum leader to confirm a read'))
+        reject(new QuorumTimeoutError('timed out waiting for the quorum leader to confirm a read'))
       })
       this.#reads.set(context, { timer, resolve, reject })
     })
@@ -47,7 +42,7 @@ export class Waits {
     this.#reads.delete(context)
     wait.timer.cancel()
     if (offset >= 0) wait.resolve(offset)
-    else wait.reject(new NotLeading('no leader is known'))
+    else wait.reject(new NotLeaderError('no leader is known'))
   }
 
   applied(current: number, endOffset: number, timeoutMs: number): Promise<void> {
@@ -56,7 +51,7 @@ export class Waits {
     return new Promise((resolve, reject) => {
       const timer = this.#clock.after(timeoutMs, () => {
         this.#applied.delete(wait)
-        reject(new WaitTimeout(`offset ${endOffset} was not applied in time`))
+        reject(new QuorumTimeoutError(`offset ${endOffset} was not applied in time`))
       })
       const wait: AppliedWait = { endOffset, timer, resolve, reject }
       this.#applied.add(wait)

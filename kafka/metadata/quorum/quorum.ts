@@ -3,22 +3,12 @@
  * order once they are committed. It hides the Raft group, of one or more voters, from callers.
  */
 import type { RaftRole } from '../../../raft/driver.ts'
+import { ProposalRefusedError } from '../../../raft/errors.ts'
 import type { MetadataDelta } from '../image/apply.ts'
 import type { MetadataImage } from '../image/image.ts'
 import type { MetadataRecord } from '../image/records.ts'
 
-/**
- * Another node is the leader, or this one has stopped. A proposal that fails with this error may
- * still have been committed.
- */
-export class NotLeaderError extends Error {
-  override readonly name = 'NotLeaderError'
-}
-
-/** The proposal is too large, or too many are in flight. Nothing was appended. */
-export class ProposalRefusedError extends Error {
-  override readonly name = 'ProposalRefusedError'
-}
+export { NotLeaderError, ProposalRefusedError, QuorumTimeoutError } from '../../../raft/errors.ts'
 
 /** The records do not fit into one Raft entry. Nothing was appended. */
 export class ChangeTooLargeError extends ProposalRefusedError {
@@ -28,11 +18,6 @@ export class ChangeTooLargeError extends ProposalRefusedError {
         'was not applied. Split it into several smaller requests.',
     )
   }
-}
-
-/** A wait or a leadership transfer timed out. */
-export class QuorumTimeoutError extends Error {
-  override readonly name = 'QuorumTimeoutError'
 }
 
 /**

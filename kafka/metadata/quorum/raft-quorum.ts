@@ -15,13 +15,7 @@ import type { Logger } from '../../../base/logger.ts'
 import type { Random } from '../../../base/random.ts'
 import { nextTurn } from '../../../base/slices.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
-import {
-  NotLeading,
-  ProposalRejected,
-  RaftDriver,
-  type RaftRole,
-  WaitTimeout,
-} from '../../../raft/driver.ts'
+import { RaftDriver, type RaftRole } from '../../../raft/driver.ts'
 import { type Entry, type Membership, type Message, NO_MEMBER_ID } from '../../../raft/messages.ts'
 import { DEFAULT_TIMING, type RaftTiming } from '../../../raft/options.ts'
 import { RaftProbe } from '../../../raft/probe.ts'
@@ -46,7 +40,6 @@ import {
   NotLeaderError,
   ProposalRefusedError,
   type QuorumDescription,
-  QuorumTimeoutError,
   type VoterKey,
   type VoterState,
 } from './quorum.ts'
@@ -444,7 +437,7 @@ export class RaftQuorum implements MetadataQuorum {
       .then(
         (endOffset) => endOffset - 1,
         (error: unknown) => {
-          if (!(error instanceof ProposalRejected) || sizeBytes <= entryBytesMax) rethrow(error)
+          if (!(error instanceof ProposalRefusedError) || sizeBytes <= entryBytesMax) throw error
           this.#options.logger.warn('Rejected a batch of metadata changes that is too large', {
             event: 'metadata.change_too_large',
             sizeBytes,
@@ -490,24 +483,20 @@ export class RaftQuorum implements MetadataQuorum {
 
   async readIndex(isPatient = false): Promise<number> {
     const { electionTimeoutMaxMs } = { ...DEFAULT_TIMING, ...this.#options.timing }
-    const endOffset = await this.#running()
-      .readIndex(electionTimeoutMaxMs, isPatient)
-      .catch(rethrow)
+    const endOffset = await this.#running().readIndex(electionTimeoutMaxMs, isPatient)
     return endOffset - 1
   }
 
   async whenApplied(offset: number, timeoutMs: number): Promise<void> {
-    await this.#running()
-      .whenApplied(offset + 1, timeoutMs)
-      .catch(rethrow)
+    await this.#running().whenApplied(offset + 1, timeoutMs)
   }
 
   async transferLeadership(nodeId: number): Promise<void> {
-    await this.#running().transferLeadership(nodeId).catch(rethrowTimeout)
+    await this.#running().transferLeadership(nodeId)
   }
 
   async changeVoters(voters: readonly VoterKey[]): Promise<void> {
-    await this.#running().changeVoters(voters).catch(rethrow)
+    await this.#running().changeVoters(voters)
   }
 
   #running(): RaftDriver {
@@ -627,17 +616,4 @@ export class RaftQuorum implements MetadataQuorum {
       })
     }
   }
-}
-
-/** Translates Raft errors into quorum errors. */
-function rethrow(error: unknown): never {
-  if (error instanceof NotLeading) throw new NotLeaderError(error.message)
-  if (error instanceof ProposalRejected) throw new ProposalRefusedError(error.message)
-  if (error instanceof WaitTimeout) throw new QuorumTimeoutError(error.message)
-  throw error
-}
-
-function rethrowTimeout(error: unknown): never {
-  if (error instanceof WaitTimeout) throw new QuorumTimeoutError(error.message)
-  rethrow(error)
 }
