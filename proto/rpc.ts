@@ -13,6 +13,7 @@ import { assert } from '../base/assert.ts'
 import { asBuffer } from '../base/bytes.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import { type Logger, SILENT } from '../base/logger.ts'
+import { RepeatedLine } from '../base/repeated-line.ts'
 import {
   denialOf,
   type LinkCause,
@@ -60,8 +61,6 @@ const RECONNECT_AFTER_MS_MAX = 1000
 const STREAMS_PER_CONNECTION_MAX = 4096
 /** The grace period for open streams when a server shuts down. */
 const SHUTDOWN_MS = 500
-/** Rejected peers retry quickly, so each kind of rejection is logged at most this often. */
-const WARN_EVERY_MS = 10_000
 
 const passThrough = (message: Buffer) => message
 const OPAQUE = {
@@ -112,8 +111,9 @@ export class GrpcRpc implements Rpc {
   readonly #logger: Logger
   readonly #limits: ConnectionLimits
   readonly #stallsMs: number[] = []
-  /** When each warning may be logged again, and how many were suppressed until then. */
-  readonly #warned = new Map<string, { readonly dueMs: number; leftOut: number }>()
+  /** Rejected peers retry quickly. */
+  readonly #rejectedLine = new RepeatedLine()
+  readonly #limitLine = new RepeatedLine()
 
   constructor(options: GrpcRpcOptions) {
     this.#messageBytesMax = options.messageBytesMax ?? RPC_REQUEST_BYTES_MAX
@@ -144,11 +144,14 @@ export class GrpcRpc implements Rpc {
       allowsPlaintext: this.#isMixed,
       onAccepted: (endpoints) => listener.authenticated(endpoints),
       onRejected: (rejection) =>
-        this.#warn('Rejected a peer that is not a node of this cluster', {
-          event: 'peer.authentication_failed',
-          audit: 'login',
-          ...rejection,
-        }),
+        this.#rejectedLine.write(this.#clock, (leftOut) =>
+          this.#logger.warn('Rejected a peer that is not a node of this cluster', {
+            event: 'peer.authentication_failed',
+            audit: 'login',
+            ...rejection,
+            leftOut,
+          }),
+        ),
     }
     const server = new grpc.Server({
       ...this.#options,
@@ -185,11 +188,14 @@ export class GrpcRpc implements Rpc {
       limits: this.#limits,
       serve: this.#dispatcherOf(server, bulk),
       onLimit: (address, limit) =>
-        this.#warn('Closed a connection to the cluster port because there are too many', {
-          event: 'peer.connection_limit_reached',
-          address,
-          limit,
-        }),
+        this.#limitLine.write(this.#clock, (leftOut) =>
+          this.#logger.warn('Closed a connection to the cluster port because there are too many', {
+            event: 'peer.connection_limit_reached',
+            address,
+            limit,
+            leftOut,
+          }),
+        ),
     })
     try {
       const port = await listener.listen(options)
@@ -219,18 +225,6 @@ export class GrpcRpc implements Rpc {
         else (first[0] === TLS_HANDSHAKE ? own : other).injectConnection(socket)
       })
     }
-  }
-
-  #warn(message: string, fields: { event: string } & Record<string, string | number>): void {
-    const { event } = fields
-    const nowMs = this.#clock.monotonicMs()
-    const last = this.#warned.get(event)
-    if (last !== undefined && nowMs < last.dueMs) {
-      last.leftOut++
-      return
-    }
-    this.#warned.set(event, { dueMs: nowMs + WARN_EVERY_MS, leftOut: 0 })
-    this.#logger.warn(message, { ...fields, event, leftOut: last?.leftOut ?? 0 })
   }
 
   peer(options: Address): RpcPeer {
