@@ -8,6 +8,7 @@ import type { TopicValues } from '../kafka/config/topic-log-config.ts'
 import type { GroupCoordinator } from '../kafka/coordinator/group/group-coordinator.ts'
 import type { Tables } from '../kafka/coordinator/snapshots/table-store.ts'
 import type { TransactionCoordinator } from '../kafka/coordinator/transaction/transaction-coordinator.ts'
+import { describeQuotas } from '../kafka/metadata/controller/client-quotas.ts'
 import { longestLeaseMs } from '../kafka/metadata/fitness/lease-lengths.ts'
 import type { Identity } from '../kafka/metadata/identity/meta-properties.ts'
 import type { ElectionKind } from '../kafka/metadata/partitions/election-counts.ts'
@@ -24,7 +25,6 @@ import { NodeCluster } from './adapters/cluster.ts'
 import { NodeConfigs } from './adapters/configs.ts'
 import { NodeController } from './adapters/controller.ts'
 import { NodeProducers } from './adapters/producers.ts'
-import { NodeQuotas } from './adapters/quotas.ts'
 import { NodeTopics } from './adapters/topics.ts'
 import { NodeBackups } from './backup/node-backups.ts'
 import { ClientTelemetry } from './client-metrics/client-telemetry.ts'
@@ -169,7 +169,7 @@ export abstract class Components {
       mirror: this.mirror,
       transactions: this.transactions,
       producers: new NodeProducers(partitions, producerIds, admitState, clock),
-      quotas: new NodeQuotas(quorum),
+      quotas: { describe: (request) => describeQuotas(quorum.image, request) },
       authorizer: member.authorizer,
       users: member.users,
       telemetry: this.#telemetry,
