@@ -5,7 +5,7 @@
 
 import { RpcError, type RpcPeer } from '../../base/rpc.ts'
 import { logEndsRequest, logEndsResponse, ProtocolError } from '../../proto/codecs.ts'
-import type { LogEnd, LogEndQuery, LogEndsRequest } from '../../proto/generated/messages.ts'
+import type { LogEnd, LogEndQuery } from '../../proto/generated/messages.ts'
 import { CLUSTER_ENDS } from '../../proto/methods.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { PartitionLog } from '../../storage/log/partition-log.ts'
@@ -34,9 +34,9 @@ export class LogEnds {
 
   constructor(deps: LogEndsDeps) {
     this.#deps = deps
-    this.answer = callRoute(deps.self, [logEndsRequest, logEndsResponse], (request) =>
-      this.#answer(request),
-    )
+    this.answer = callRoute(deps.self, [logEndsRequest, logEndsResponse], ({ logs }) => ({
+      logs: logs.map((question) => deps.localLogEnd(question)),
+    }))
   }
 
   /** Returns results in request order; undefined if the node does not respond or lacks the call. */
@@ -61,12 +61,6 @@ export class LogEnds {
       }
     }
     return ends
-  }
-
-  #answer({ logs }: LogEndsRequest) {
-    if (logs.length > QUERIES_MAX)
-      throw new RpcError('denied', `the request names more than ${QUERIES_MAX} logs`)
-    return { logs: logs.map((question) => this.#deps.localLogEnd(question)) }
   }
 }
 

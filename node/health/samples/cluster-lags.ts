@@ -6,14 +6,10 @@
 
 import type { Clock } from '../../../base/clock.ts'
 import { unlessLate } from '../../../base/clock.ts'
-import { RpcError, type RpcPeer } from '../../../base/rpc.ts'
+import type { RpcPeer } from '../../../base/rpc.ts'
 import type { MetadataImage } from '../../../kafka/metadata/image/image.ts'
 import { lagRequest, lagResponse } from '../../../proto/codecs.ts'
-import type {
-  CommittedPosition,
-  LagRequest,
-  PartitionLag,
-} from '../../../proto/generated/messages.ts'
+import type { CommittedPosition, PartitionLag } from '../../../proto/generated/messages.ts'
 import { CLUSTER_LAG } from '../../../proto/methods.ts'
 import { type CallRoute, callRoute, unlessFailed } from '../../peers/call-route.ts'
 import { helloOf, type SelfIdentity } from '../../peers/hello.ts'
@@ -40,9 +36,9 @@ export class ClusterLags {
 
   constructor(deps: ClusterLagsDeps) {
     this.#deps = deps
-    this.answer = callRoute(deps.self, [lagRequest, lagResponse], (request) =>
-      this.#answer(request),
-    )
+    this.answer = callRoute(deps.self, [lagRequest, lagResponse], async (request) => ({
+      lags: await this.#ask(deps.self.nodeId, request.positions, request.shareGroup),
+    }))
   }
 
   /**
@@ -73,16 +69,6 @@ export class ClusterLags {
     const leaders = positions.map((one) => topics.get(one.topic)?.partitions[one.partition]?.leader)
     await this.#fill(positions, lags, (at) => leaders[at], shareGroup)
     return lags
-  }
-
-  async #answer({ positions, shareGroup }: LagRequest) {
-    if (positions.length > REQUEST_POSITIONS_MAX) {
-      throw new RpcError(
-        'denied',
-        `the request has ${positions.length} offsets; the limit is ${REQUEST_POSITIONS_MAX}`,
-      )
-    }
-    return { lags: await this.#ask(this.#deps.self.nodeId, positions, shareGroup) }
   }
 
   /** Asks the chosen node for each lag that is still unknown. */

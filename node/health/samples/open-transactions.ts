@@ -7,18 +7,14 @@
  */
 
 import type { Clock } from '../../../base/clock.ts'
-import { RpcError, type RpcPeer } from '../../../base/rpc.ts'
+import type { RpcPeer } from '../../../base/rpc.ts'
 import { type Steps, walk } from '../../../base/slices.ts'
 import { TRANSACTIONS_TOPIC } from '../../../kafka/coordinator/transaction/records.ts'
 import type { TransactionCoordinator } from '../../../kafka/coordinator/transaction/transaction-coordinator.ts'
 import type { MetadataImage } from '../../../kafka/metadata/image/image.ts'
 import { willEnd } from '../../../libraries/client/admin/hanging.ts'
 import { ownersRequest, ownersResponse } from '../../../proto/codecs.ts'
-import type {
-  OpenTransaction,
-  OwnersRequest,
-  TransactionOwner,
-} from '../../../proto/generated/messages.ts'
+import type { OpenTransaction, TransactionOwner } from '../../../proto/generated/messages.ts'
 import { CLUSTER_OWNERS } from '../../../proto/methods.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import { coordinatedTransactions } from '../../coordination/transaction-views.ts'
@@ -65,7 +61,7 @@ export class OpenTransactions {
   constructor(deps: OpenTransactionsDeps) {
     this.#deps = deps
     this.answer = callRoute(deps.self, [ownersRequest, ownersResponse], (request) =>
-      this.#answer(request),
+      this.#search(request.transactions),
     )
   }
 
@@ -140,16 +136,6 @@ export class OpenTransactions {
     const call = async () =>
       ownersResponse.decode(await peer(nodeId).call(CLUSTER_OWNERS, request, RESPONSE_TIMEOUT_MS))
     return (await unlessFailed(call)) ?? { owners: [], loadedPartitions: [] }
-  }
-
-  #answer({ transactions }: OwnersRequest) {
-    if (transactions.length > QUERIES_MAX) {
-      throw new RpcError(
-        'denied',
-        `the request has ${transactions.length} transactions; the limit is ${QUERIES_MAX}`,
-      )
-    }
-    return this.#search(transactions)
   }
 
   #search(transactions: readonly OpenTransaction[]): Owners {
