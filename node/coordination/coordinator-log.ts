@@ -5,9 +5,9 @@
  * again, because its coordinator has not replayed the records written in between.
  */
 import { assert } from '../../base/assert.ts'
+import { StorageError } from '../../base/errors.ts'
 import {
   errorName,
-  KAFKA_STORAGE_ERROR,
   NOT_ENOUGH_REPLICAS_AFTER_APPEND,
   NOT_LEADER_OR_FOLLOWER,
 } from '../../base/wire/errors.ts'
@@ -122,7 +122,7 @@ const NOTHING = Buffer.alloc(0)
 
 /**
  * Reads whole batches that end below `upTo`, for `CoordinatorLog.read`. Rejects with
- * CoordinatorReadError, StorageError or CorruptionError.
+ * StorageError or CorruptionError.
  */
 export async function readBatches(
   log: PartitionLog,
@@ -133,18 +133,11 @@ export async function readBatches(
   if (offset >= upTo) return NOTHING
   const plan = new ReadPlan()
   log.reader.locate(offset, upTo, plan)
-  if (plan.error !== 0) throw new CoordinatorReadError(plan.error, offset)
+  if (plan.error !== 0) {
+    const reason = errorName(plan.error)
+    throw new StorageError('EIO', log.directory, { text: `read offset ${offset} of` }, { reason })
+  }
   const target = Buffer.allocUnsafe(Math.max(limitBytes, plan.firstBatchBytes))
   const sizeBytes = await log.reader.copyAsync(plan, upTo, target, 0, target.length)
   return target.subarray(0, sizeBytes)
-}
-
-/** The partition's log cannot be read at the offset. `code` is a Kafka error code. */
-export class CoordinatorReadError extends Error {
-  override readonly name = 'CoordinatorReadError'
-  readonly code: number
-  constructor(code: number, offset: number) {
-    super(`cannot read the coordinator's log at offset ${offset} (${errorName(code)})`)
-    this.code = code === 0 ? KAFKA_STORAGE_ERROR : code
-  }
 }

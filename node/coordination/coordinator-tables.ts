@@ -11,7 +11,7 @@ import type { Partition } from '../../replication/partition.ts'
 import { type PartitionLog, ReadPlan } from '../../storage/log/partition-log.ts'
 import type { AbortedEntry } from '../../storage/log/producers/transaction-index.ts'
 import type { Partitions } from '../replicas/partitions.ts'
-import { CoordinatorReadError, readBatches } from './coordinator-log.ts'
+import { readBatches } from './coordinator-log.ts'
 
 /** Stored next to the logs. Safe to delete while the node is stopped. */
 const DIRECTORY = 'state'
@@ -104,8 +104,7 @@ export class ReplicaTableLog implements TableLog {
     try {
       return await readBatches(this.#log, offset, limitBytes, upTo)
     } catch (error) {
-      const isOfDisk = error instanceof StorageError || error instanceof CorruptionError
-      if (!isOfDisk && !(error instanceof CoordinatorReadError)) throw error
+      if (!(error instanceof StorageError || error instanceof CorruptionError)) throw error
       return Buffer.alloc(0)
     }
   }
