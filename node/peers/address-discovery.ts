@@ -4,17 +4,11 @@
  * reach for all addresses, until its own metadata image has them.
  */
 import type { Clock, Timer } from '../../base/clock.ts'
-import { RpcError } from '../../base/rpc.ts'
-import { ProtocolError, statusRequest, statusResponse } from '../../proto/codecs.ts'
-import { CLUSTER_STATUS } from '../../proto/methods.ts'
-import { helloOf, type SelfIdentity } from './hello.ts'
 import type { PeerAddress } from './link.ts'
-import type { Peers } from './peers.ts'
+import { askStatus, type StatusDeps } from './status.ts'
 
-export interface AddressDiscoveryDeps {
+export interface AddressDiscoveryDeps extends StatusDeps {
   readonly clock: Clock
-  readonly self: SelfIdentity
-  readonly peers: Pick<Peers, 'peer' | 'states'>
   /** Whether this node has no metadata image yet. */
   isNew(): boolean
   onDiscovered(addresses: ReadonlyMap<number, PeerAddress>): void
@@ -47,15 +41,9 @@ export class AddressDiscovery {
   }
 
   async #ask(nodeId: number): Promise<void> {
-    const { self, peers, isNew, onDiscovered } = this.#deps
-    const request = statusRequest.encode({ hello: helloOf(self, nodeId), wantsNodes: true })
-    try {
-      const response = await peers.peer(nodeId).call(CLUSTER_STATUS, request, RESPOND_WITHIN_MS)
-      const { nodes } = statusResponse.decode(response)
-      if (this.#timer === undefined || !isNew() || nodes.length === 0) return
-      onDiscovered(new Map(nodes.map(({ id, host, port }) => [id, { host, port }])))
-    } catch (error) {
-      if (!(error instanceof RpcError) && !(error instanceof ProtocolError)) throw error
-    }
+    const { isNew, onDiscovered } = this.#deps
+    const status = await askStatus(this.#deps, nodeId, { wantsNodes: true }, RESPOND_WITHIN_MS)
+    if (this.#timer === undefined || !isNew() || !status?.nodes.length) return
+    onDiscovered(new Map(status.nodes.map(({ id, host, port }) => [id, { host, port }])))
   }
 }

@@ -37,11 +37,11 @@ import { ForwardService } from './forward-service.ts'
 import type { SelfIdentity } from './hello.ts'
 import type { PeerAddress } from './link.ts'
 import { Peers } from './peers.ts'
-import { whenPropagated } from './propagation.ts'
 import { PeerRaftTransport } from './raft-transport.ts'
 import { PeerServer } from './server.ts'
 import { BrokerSession, type BrokerSessionDeps } from './session.ts'
 import { SessionService } from './session-service.ts'
+import { whenPropagated } from './status.ts'
 
 export interface MeshDeps {
   readonly clock: Clock

@@ -6,18 +6,14 @@ import { RpcError } from '../../base/rpc.ts'
 import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
 import { type LogFiles, listLogFiles } from '../../kafka/metadata/quorum/repair/log-files.ts'
 import type { RepairPeers } from '../../kafka/metadata/quorum/repair/metadata-log-repair.ts'
-import {
-  metadataFilesRequest,
-  metadataFilesResponse,
-  statusRequest,
-  statusResponse,
-} from '../../proto/codecs.ts'
+import { metadataFilesRequest, metadataFilesResponse } from '../../proto/codecs.ts'
 import type { MetadataFilesRequest } from '../../proto/generated/messages.ts'
-import { CLUSTER_METADATA, CLUSTER_STATUS } from '../../proto/methods.ts'
+import { CLUSTER_METADATA } from '../../proto/methods.ts'
 import { readAround } from '../../storage/log/files/unreadable.ts'
 import { type CallRoute, callRoute, unlessFailed } from './call-route.ts'
 import { helloOf, type SelfIdentity } from './hello.ts'
 import type { Mesh } from './mesh.ts'
+import { askStatus } from './status.ts'
 
 const TIMEOUT_MS = 3000
 const CHUNK_BYTES = 1024 * 1024
@@ -63,12 +59,8 @@ export class MetadataFiles implements RepairPeers {
 
   async isLeader(nodeId: number): Promise<boolean> {
     const { self, mesh } = this.#deps
-    const request = statusRequest.encode({ hello: helloOf(self, nodeId) })
-    const status = await this.#ifReachable(nodeId, async () =>
-      statusResponse.decode(
-        await mesh.peers.peer(nodeId).call(CLUSTER_STATUS, request, TIMEOUT_MS),
-      ),
-    )
+    const ask = () => askStatus({ self, peers: mesh.peers }, nodeId, {}, TIMEOUT_MS)
+    const status = await this.#ifReachable(nodeId, ask)
     return status?.leaderId === nodeId
   }
 
