@@ -38,7 +38,6 @@ describe('proto/codecs', () => {
       sentence: '',
       metadataOffset: 0,
       response: Buffer.alloc(0),
-      leaderId: 0,
       errorCode: 0,
       storageCode: '',
     })

@@ -19,7 +19,7 @@ export interface ForwardServiceDeps {
   readonly controller: Pick<Controller, 'ask' | 'api'>
 }
 
-type Outcome = Omit<Partial<ForwardResponse>, 'hello' | 'metadataOffset' | 'leaderId'>
+type Outcome = Omit<Partial<ForwardResponse>, 'hello' | 'metadataOffset'>
 
 export class ForwardService {
   /** Handles the call of another node. A failure of the request is part of the response. */
@@ -30,8 +30,7 @@ export class ForwardService {
     this.#deps = deps
     this.answer = callRoute(deps.self, [forwardRequest, forwardResponse], async (request) => {
       const outcome = await this.#handle(request).catch((error) => this.#outcomeOf(error))
-      const { image, leaderId } = deps.quorum
-      return { ...outcome, metadataOffset: image.offset, leaderId }
+      return { ...outcome, metadataOffset: deps.quorum.image.offset }
     })
   }
 

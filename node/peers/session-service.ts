@@ -90,11 +90,7 @@ export class SessionService {
           event: 'controller.heartbeat_failed',
           error: String(error),
         })
-      answer = heartbeatResponseOf(
-        sequence,
-        { errorCode, isCaughtUp: false, shouldShutDown: false },
-        -1,
-      )
+      answer = heartbeatResponseOf(sequence, { errorCode, shouldShutDown: false }, -1)
     }
     stream.send(sessionResponse.encode({ answer }))
   }
@@ -143,14 +139,13 @@ export function delaysMessage(delays: NodeDelays): Delays {
 
 export function heartbeatResponseOf(
   sequence: number,
-  response: BrokerHeartbeatResponse,
+  response: Omit<BrokerHeartbeatResponse, 'isCaughtUp'>,
   metadataOffset: number,
 ): HeartbeatResult {
-  const { errorCode, isCaughtUp, isFenced = true, shouldShutDown } = response
+  const { errorCode, isFenced = true, shouldShutDown } = response
   return {
     sequence,
     errorCode,
-    isCaughtUp,
     isFenced,
     shouldShutDown,
     isDemoted: false,

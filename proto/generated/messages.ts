@@ -199,7 +199,6 @@ export interface MeasuredDelay {
 export interface HeartbeatResult {
   readonly sequence: number
   readonly errorCode: number
-  readonly isCaughtUp: boolean
   readonly isFenced: boolean
   readonly shouldShutDown: boolean
   readonly metadataOffset: number
@@ -228,7 +227,6 @@ export interface ForwardResponse {
   readonly sentence: string
   readonly metadataOffset: number
   readonly response: Buffer
-  readonly leaderId: number
   readonly errorCode: number
   readonly storageCode: string
 }
