@@ -127,11 +127,8 @@ export class RaftCore {
   #askToFollow(): void {
     const { state } = this
     if (!state.isInLease) this.#setLeader(NO_MEMBER_ID)
-    const { endOffset } = state.log
     const { nodeId } = state.self
-    for (const id of state.possibleLeaderIds()) {
-      state.send(id, { type: 'follow', nodeId, endOffset })
-    }
+    for (const id of state.possibleLeaderIds()) state.send(id, { type: 'follow', nodeId })
     this.#deadlineMs = state.nowMs + 3 * state.timing.heartbeatMs
   }
 
@@ -297,9 +294,8 @@ export class RaftCore {
       state.send(message.from, { type: 'read-response', context, offset: -1 })
     } else if (message.nodeId === message.from && state.leaderId !== NO_MEMBER_ID) {
       // Forward the request, because the learner may not know the leader.
-      const { nodeId, endOffset } = message
-      if (nodeId !== state.leaderId)
-        state.send(state.leaderId, { type: 'follow', nodeId, endOffset })
+      const { nodeId } = message
+      if (nodeId !== state.leaderId) state.send(state.leaderId, { type: 'follow', nodeId })
     }
   }
 

@@ -162,7 +162,6 @@ export interface FollowMessage extends Addressed {
   readonly type: 'follow'
   /** The learner, which differs from the sender if the message was forwarded to the leader. */
   readonly nodeId: number
-  readonly endOffset: number
 }
 
 /** A follower's ReadIndex request (thesis 6.4). */

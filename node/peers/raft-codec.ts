@@ -170,10 +170,7 @@ function restFromProto(message: RaftMessage, head: Head): Message {
     return { type: 'snapshot-response', ...head, snapshot, position }
   }
   if (message.timeoutNow) return { type: 'timeout-now', ...head }
-  if (follow) {
-    const endOffset = integer(follow.endOffset)
-    return { type: 'follow', ...head, endOffset, nodeId: integer(follow.nodeId) }
-  }
+  if (follow) return { type: 'follow', ...head, nodeId: integer(follow.nodeId) }
   if (read) return { type: 'read', ...head, context: integer(read.context) }
   const { readResponse } = message
   if (readResponse) {

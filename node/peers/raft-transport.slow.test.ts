@@ -125,12 +125,7 @@ function transportTests(stage: () => Stage, members: () => Member[]): void {
     members().push(learner)
     await learner.node.serve()
     learner.node.peers.setNodes(new Map([[1, one!.node.address]]))
-    send(learner, 1, {
-      ...read(3, 1, 0),
-      type: 'follow',
-      nodeId: 3,
-      endOffset: 5,
-    } as Message)
+    send(learner, 1, { ...read(3, 1, 0), type: 'follow', nodeId: 3 } as Message)
     await stage().until(() => one!.arrived.length === 1)
     send(one!, 3, append(1, 3, 1000))
     await stage().until(() => learner.arrived.length === 1)

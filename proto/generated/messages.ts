@@ -131,7 +131,6 @@ export interface RaftSnapshotResponse {
 export type RaftTimeoutNow = Readonly<Record<never, never>>
 
 export interface RaftFollow {
-  readonly endOffset: number
   readonly nodeId: number
 }
 

@@ -55,9 +55,7 @@ function describeBody(message: Message): string {
     case 'timeout-now':
       return 'take over now'
     case 'follow':
-      return message.nodeId === message.from
-        ? `follows, end ${message.endOffset}`
-        : `${message.nodeId} follows, end ${message.endOffset}`
+      return message.nodeId === message.from ? 'follows' : `${message.nodeId} follows`
     case 'read':
       return `read ${message.context}?`
     case 'read-response':
