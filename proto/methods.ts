@@ -23,8 +23,6 @@ export interface RpcMethod {
   readonly isStream: boolean
   /** The stream carries records, so it uses a plain socket if the peer allows (bulk-sockets.ts). */
   readonly isBulk?: boolean
-  /** The gRPC path. Defaults to `grpcPath(name)`. */
-  readonly path?: string
 }
 
 /** All methods defined in the .proto files. */

@@ -165,7 +165,7 @@ export class GrpcRpc implements Rpc {
     const streams = new Set<GrpcStream>()
     const implementation: grpc.UntypedServiceImplementation = {}
     for (const { name, isStream } of this.#methods) {
-      implementation[keyOf(name, isStream)] = isStream
+      implementation[name] = isStream
         ? (call: grpc.ServerDuplexStream<Buffer, Buffer>) =>
             this.#accept(call, service.onStream.bind(service, name), streams)
         : answer(service, name)
@@ -369,7 +369,7 @@ class GrpcPeer implements RpcPeer {
   constructor(deps: PeerDeps, options: grpc.ChannelOptions) {
     this.#clock = deps.clock
     this.#remote = deps.remote
-    this.#paths = new Map(deps.methods.map((one) => [keyOf(one.name, one.isStream), pathOf(one)]))
+    this.#paths = new Map(deps.methods.map(({ name }) => [name, grpcPath(name)]))
     this.#refusal = deps.refusal
     this.#bulk = deps.bulk
     this.#bulkMethods = bulkMethodsOf(deps.methods)
@@ -387,7 +387,7 @@ class GrpcPeer implements RpcPeer {
   stream(method: string, handler: RpcStreamHandler): RpcStream {
     const isBulk = this.#bulkMethods.has(method) && !this.#bulk.isRejected
     if (isBulk) return this.#bulk.stream(method, handler)
-    const path = this.#path(method, true)
+    const path = this.#path(method)
     const call = this.#client.makeBidiStreamRequest(path, this.#pingTimeout.serialize, passThrough)
     const deps = {
       clock: this.#clock,
@@ -407,7 +407,7 @@ class GrpcPeer implements RpcPeer {
     return new Promise((resolve, reject) => {
       let timer: Timer | undefined
       const call = this.#client.makeUnaryRequest(
-        this.#path(method, false),
+        this.#path(method),
         this.#pingTimeout.serialize,
         passThrough,
         asBuffer(request),
@@ -446,8 +446,8 @@ class GrpcPeer implements RpcPeer {
     return errorOf(status, this.#remote)
   }
 
-  #path(method: string, isStream: boolean): string {
-    const path = this.#paths.get(keyOf(method, isStream))
+  #path(method: string): string {
+    const path = this.#paths.get(method)
     assert(path !== undefined, `${method} is a known RPC method`)
     return path
   }
@@ -471,20 +471,11 @@ function bulkMethodsOf(methods: readonly RpcMethod[]): ReadonlySet<string> {
   return new Set(methods.filter(({ isBulk }) => isBulk).map(({ name }) => name))
 }
 
-function keyOf(name: string, isStream: boolean): string {
-  return `${isStream ? 'stream' : 'call'} ${name}`
-}
-
-function pathOf({ name, path }: RpcMethod): string {
-  return path ?? grpcPath(name)
-}
-
 function definitionOf(methods: readonly RpcMethod[]): grpc.ServiceDefinition {
   const definition: Record<string, grpc.MethodDefinition<Buffer, Buffer>> = {}
-  for (const method of methods) {
-    const { name, isStream } = method
+  for (const { name, isStream } of methods) {
     const kind = { requestStream: isStream, responseStream: isStream }
-    definition[keyOf(name, isStream)] = { path: pathOf(method), ...kind, ...OPAQUE }
+    definition[name] = { path: grpcPath(name), ...kind, ...OPAQUE }
   }
   return definition
 }

@@ -49,7 +49,7 @@ class Service implements RpcService {
 
   onStream(method: string, stream: RpcStream): RpcStreamHandler {
     this.methods.push(method)
-    if (method === 'test/denied') throw new RpcError('denied', 'not you, despite a certificate')
+    if (method === 'test/forbidden') throw new RpcError('denied', 'not you, despite a certificate')
     const end = new End()
     end.stream = stream
     this.ends.push(end)
@@ -216,7 +216,7 @@ function endTests(parts: SuiteFixture, setup: GetSetup): void {
 
   it('tells a client that its stream was rejected', async () => {
     const client = new End()
-    setup().peer.stream('test/denied', client)
+    setup().peer.stream('test/forbidden', client)
     await parts().until(() => client.closes === 1)
     assert.equal(client.error?.code, 'denied')
     assert.equal(client.error.linkCause, 'rejected')
