@@ -28,7 +28,6 @@ export class CoordinatorProbe {
   offsetsExpired = 0
   appendsFailed = 0
   loadsFailed = 0
-  recordsSkipped = 0
   readonly loadSeconds = new Histogram(SECONDS_BUCKETS)
 
   constructor() {

@@ -190,7 +190,7 @@ describe('a coordinator shard', () => {
   })
 
   it('skips unknown records', async () => {
-    const { partition, probe, load, shard } = setUp()
+    const { partition, load, shard } = setUp()
     const alien = { timestampMs: 0, key: Buffer.from('alien'), value: null }
     const keyless = { timestampMs: 0, key: null, value: Buffer.from('x') }
     const known = { timestampMs: 0, key: Buffer.from('a'), value: Buffer.from('5') }
@@ -198,7 +198,6 @@ describe('a coordinator shard', () => {
     partition.highWatermark = 3
     await load()
     assert.deepEqual([...shard.state!.values], [['a', 5]])
-    assert.equal(probe.recordsSkipped, 1)
   })
 
   it('is not active before all that it has loaded is replicated', async () => {

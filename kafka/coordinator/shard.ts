@@ -562,8 +562,8 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
         error: error.message,
       })
     }
-    if (record === undefined) this.#deps.probe.recordsSkipped++
-    else if (transaction === undefined) this.#state!.replay(record)
+    if (record === undefined) return
+    if (transaction === undefined) this.#state!.replay(record)
     else this.#state!.replayPending?.(record, transaction)
     if (this.sizeBytes >= this.#checkedBytes + HEAP_CHECK_BYTES) this.#checkHeap()
   }

@@ -292,7 +292,6 @@ describe('kafka/server/fetch/fetch-session', () => {
     fixture.clock.advance(120_001)
     client = fixture.client()
     assert.notEqual(open(12).sessionId, 0)
-    assert.equal(fixture.server.sessions.evictions, 1)
   })
 
   it('ends a session that grows past the limit on the partitions of all sessions', () => {

@@ -118,7 +118,6 @@ export class FetchSession {
 const SMALL = 64
 
 export class FetchSessionCache {
-  evictions = 0
   /** Total number of partitions in all sessions. */
   partitionCount = 0
   readonly #sessionsMax: number
@@ -168,7 +167,6 @@ export class FetchSessionCache {
     session.trim()
     if (this.partitionCount <= this.#partitionsMax) return
     this.remove(session.id)
-    this.evictions++
   }
 
   /**
@@ -204,7 +202,6 @@ export class FetchSessionCache {
     else if (smallest !== undefined && smallest.entries.size < size) victim = smallest
     if (victim === undefined) return false
     this.remove(victim.id)
-    this.evictions++
     return true
   }
 
