@@ -7,6 +7,7 @@
 import { realClock } from '../../../base/real/clock.ts'
 import { realNetwork } from '../../../base/real/network.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
+import { describeQuorum } from '../../../base/wire/messages/55-describe-quorum.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { NumberedWriter } from '../../rig/numbered-writer.ts'
@@ -40,11 +41,11 @@ function startWriter(cluster: Cluster, target: { partition: number }): NumberedW
 }
 
 /** The id of the node that leads the Raft group. */
-async function controllerOf(group: ServerGroup): Promise<number> {
-  const response = await fetch(`http://127.0.0.1:${group.nodes[0]!.ports.http}/api/v1/quorum`, {
-    signal: AbortSignal.timeout(OBSERVER_TIMEOUT_MS),
-  })
-  const { leader } = (await response.json()) as { leader: number }
+async function controllerOf(observer: Cluster): Promise<number> {
+  const topics = [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }]
+  const response = await observer.request(undefined, describeQuorum, { topics })
+  const leader = response.topics[0]?.partitions[0]?.leaderId ?? -1
+  if (leader < 0) throw new Error('the metadata quorum has no leader')
   return leader
 }
 
@@ -134,7 +135,7 @@ async function measureOne(
 ): Promise<Outcome> {
   await waitUntilInSync(observer, [TOPIC], WAIT_LIMIT_MS)
   const leaders = await observer.leaders(TOPIC)
-  const controller = await controllerOf(group)
+  const controller = await controllerOf(observer)
   // If no partition has the desired kind of leader, use the first partition.
   const wanted = leaders.findIndex((leader) => (leader === controller) === wantsController)
   const partition = Math.max(0, wanted)
@@ -185,13 +186,11 @@ async function faults(group: ServerGroup, fault: Fault, count: number): Promise<
   return outcomes
 }
 
-/** Returns no results for Kafka, because the controller is looked up in Odradek's HTTP API. */
 async function failoverBenchmark(
   { target }: BenchmarkContext,
   fault: Fault,
   count: number,
 ): Promise<Results> {
-  if (target.options.peer === 'kafka') return {}
   const group = await ServerGroup.start({ ...target.options, count: NODES })
   let outcomes: Outcome[]
   try {
