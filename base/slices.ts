@@ -4,7 +4,9 @@ import type { Clock } from './clock.ts'
 const SLICE_MS = 2
 const SHARED_SLICE_MS = 5
 /** A replicated write takes several turns of the event loop, and waits for a slice in each. */
-export const BACKGROUND_SLICE_MS = 0.5
+const BACKGROUND_SLICE_MS = 0.5
+/** On a busy event loop, periodic work gets this fraction of the time that other work takes. */
+const BACKGROUND_SHARE = 1 / 4
 const ITEMS_PER_STEP = 50
 
 /**
@@ -36,26 +38,33 @@ export function* walk<T>(items: Iterable<T>, visit: (item: T) => void): Steps<vo
   yield
 }
 
-/** Runs periodic work, which no client waits for, in short slices (decision 57). */
+/** Returns the short slices in which periodic work runs (decision 57). */
+export function backgroundSlices(clock: Clock): Slices {
+  return new Slices(clock, BACKGROUND_SLICE_MS, BACKGROUND_SHARE)
+}
+
 export function inBackground<T>(clock: Clock, steps: Steps<T>): Promise<T> {
-  return new Slices(clock, BACKGROUND_SLICE_MS).finish(steps)
+  return backgroundSlices(clock).finish(steps)
 }
 
 /** Times a loop. Workers that share an instance yield together and then share the next slice. */
 export class Slices {
   readonly #clock: Clock
   readonly #sliceMs: number
-  #since: number
+  readonly #share: number
+  #endMs: number
   #rest: Promise<void> | undefined = undefined
 
-  constructor(clock: Clock, sliceMs = SLICE_MS) {
+  /** A slice lasts `sliceMs`, or `share` of the rest before it if that is longer. */
+  constructor(clock: Clock, sliceMs = SLICE_MS, share = 0) {
     this.#clock = clock
     this.#sliceMs = sliceMs
-    this.#since = clock.monotonicMs()
+    this.#share = share
+    this.#endMs = clock.monotonicMs() + sliceMs
   }
 
   isOver(): boolean {
-    return this.#clock.monotonicMs() - this.#since >= this.#sliceMs
+    return this.#clock.monotonicMs() >= this.#endMs
   }
 
   /** Calls `visit` for each item, and yields to the event loop whenever a slice is over. */
@@ -78,9 +87,11 @@ export class Slices {
   /** Yields to the event loop, and starts the next slice. */
   rest(): Promise<void> {
     this.#rest ??= new Promise((resolve) => {
+      const sinceMs = this.#clock.monotonicMs()
       this.#clock.soon(() => {
+        const nowMs = this.#clock.monotonicMs()
         this.#rest = undefined
-        this.#since = this.#clock.monotonicMs()
+        this.#endMs = nowMs + Math.max(this.#sliceMs, this.#share * (nowMs - sinceMs))
         resolve()
       })
     })

@@ -12,7 +12,7 @@ import type { Registry } from 'prom-client'
 import { assert } from '../assert.ts'
 import { type Clock, delay } from '../clock.ts'
 import { Histogram, type Labels, type MetricFamily, type Metrics } from '../metrics.ts'
-import { BACKGROUND_SLICE_MS, nextTurn, Slices } from '../slices.ts'
+import { backgroundSlices, nextTurn } from '../slices.ts'
 
 /** Gauges that are named like counters, which `promtool check metrics` rejects. */
 const MISNAMED = [
@@ -94,7 +94,7 @@ export class PrometheusMetrics implements Metrics {
       await nextTurn(this.#clock)
     }
     let text = ''
-    const slices = new Slices(this.#clock, BACKGROUND_SLICE_MS)
+    const slices = backgroundSlices(this.#clock)
     for (const family of [...this.#families.values()]) {
       for (const lines of renderFamily(family, exposition)) {
         text += lines

@@ -6,7 +6,7 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import { isMissing, ObjectStoreError } from '../../base/object-store.ts'
-import { BACKGROUND_SLICE_MS, Slices } from '../../base/slices.ts'
+import { backgroundSlices } from '../../base/slices.ts'
 import type { World } from '../../base/world.ts'
 import { storeConfigOf } from '../../kafka/config/object-store.ts'
 import { type MetadataImage, topicById } from '../../kafka/metadata/image/image.ts'
@@ -247,7 +247,7 @@ export class NodeTier implements TierAccess {
       if (!term.isCurrent()) this.#led.delete(partition)
     void this.#watchStore()
     this.onTick?.()
-    await new Slices(this.clock, BACKGROUND_SLICE_MS).each(this.#partitions!.all(), (partition) => {
+    await backgroundSlices(this.clock).each(this.#partitions!.all(), (partition) => {
       if (this.bucket.isClosed) return
       if (partition.tier.restoring !== undefined) this.#restore(partition)
       if (partition.log.config.tier !== undefined) this.ledOf(partition)?.check()

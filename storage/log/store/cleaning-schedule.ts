@@ -9,7 +9,7 @@
 
 import type { Timer } from '../../../base/clock.ts'
 import { CorruptionError, isShortage, StorageError } from '../../../base/errors.ts'
-import { BACKGROUND_SLICE_MS, Slices } from '../../../base/slices.ts'
+import { backgroundSlices } from '../../../base/slices.ts'
 import {
   type CleanableSegment,
   Cleaner,
@@ -108,7 +108,7 @@ export class Cleaning {
     const { clock, probe } = this.#deps
     const due: Candidate[] = []
     let dirtiestRatio = 0
-    await new Slices(clock, BACKGROUND_SLICE_MS).each(this.#deps.logs(), (log) => {
+    await backgroundSlices(clock).each(this.#deps.logs(), (log) => {
       const need = this.#needOf(log)
       if (need === undefined) return
       dirtiestRatio = Math.max(dirtiestRatio, need.dirtyRatio)

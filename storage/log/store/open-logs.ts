@@ -2,7 +2,7 @@
 import { assert } from '../../../base/assert.ts'
 import { forEachConcurrently } from '../../../base/concurrency.ts'
 import { StorageError } from '../../../base/errors.ts'
-import { BACKGROUND_SLICE_MS, Slices } from '../../../base/slices.ts'
+import { backgroundSlices, Slices } from '../../../base/slices.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import type { LogDirectory, StoreContext } from './log-directory.ts'
 import { nameOf } from './log-paths.ts'
@@ -76,7 +76,7 @@ export class OpenLogs {
   /** Runs `run` on each active log, a few at a time. A StorageError does not stop the others. */
   async maintain(run: (open: OpenLog) => Promise<void>): Promise<void> {
     const { clock, logger } = this.#deps
-    const slices = new Slices(clock, BACKGROUND_SLICE_MS)
+    const slices = backgroundSlices(clock)
     await forEachConcurrently(this.#logs.values(), MAINTENANCE_PARALLEL, async (open) => {
       // Closing the logs saves everything anyway, and with more concurrency.
       if (this.isClosing || open.state === 'retired') return
