@@ -55,6 +55,7 @@ export interface FetchedBatches {
 export interface Budget {
   leftBytes: number
 }
+
 export const RECORDS_BYTES_MAX = 256 * 1024 * 1024
 /** Roughly what a decoded record occupies on the heap, apart from its contents. */
 const RECORD_OBJECT_BYTES = 200
