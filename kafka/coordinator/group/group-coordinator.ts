@@ -237,7 +237,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     this.#runtime.close()
   }
 
-  /** Yields the same groups as `snapshot`, in a cheaper form for metrics. */
+  /** Yields a summary of each group, which is cheap enough for metrics. */
   *stats(): Generator<GroupStats> {
     for (const { state: groups } of this.#runtime.shards()) {
       if (groups === undefined) continue
