@@ -44,10 +44,6 @@ export class SimInode {
     return this.#cache.size
   }
 
-  get unsyncedCount(): number {
-    return this.#unsynced.length
-  }
-
   read(target: Uint8Array, targetStart: number, length: number, position: number): number {
     return this.#cache.read(target, targetStart, length, position)
   }

@@ -43,10 +43,6 @@ export class SimTree {
     this.#ignoresCase = ignoresCase
   }
 
-  get unsyncedCount(): number {
-    return this.#operations.length
-  }
-
   find(path: string): SimNode | undefined {
     let node: SimNode | undefined = this.#root
     // Splits the path like `partsOf`, but without allocating an array, because this is a hot path.

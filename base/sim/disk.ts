@@ -329,12 +329,6 @@ export class SimDisk implements Disk {
     return node instanceof SimDirectory ? undefined : node?.durableMark
   }
 
-  /** The number of operations that a power loss may undo. */
-  unsyncedCount(): number {
-    const files = this.#tree.files()
-    return files.reduce((count, file) => count + file.unsyncedCount, this.#tree.unsyncedCount)
-  }
-
   /** Increases whenever the process dies, so that `SimFile` can detect stale handles. */
   get generation(): number {
     return this.#generation
