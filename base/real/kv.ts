@@ -73,8 +73,7 @@ class RealKv implements Kv {
     return values
   }
 
-  async batch(writes: readonly KvWrite[], options?: { sync?: boolean }): Promise<void> {
-    const sync = options?.sync ?? false
+  async batch(writes: readonly KvWrite[]): Promise<void> {
     await this.#attempt('write', async () => {
       const batch = this.#store.batch()
       try {
@@ -89,7 +88,7 @@ class RealKv implements Kv {
         await batch.close()
         throw error
       }
-      await batch.write({ sync })
+      await batch.write()
     })
   }
 

@@ -243,7 +243,7 @@ describe('base/real', () => {
       const writes = [...model].map(([key, value]) => {
         return { type: 'put' as const, key: Buffer.from(key), value }
       })
-      await kv.batch(writes, { sync: true })
+      await kv.batch(writes)
       await kv.close()
       let found = 0
       for (let trial = 0; trial < 12; trial++) {

@@ -33,12 +33,11 @@ class SimStore {
   isHurt = false
   #sorted: Entry[] | undefined
 
-  write(writes: Batch, sync: boolean): void {
+  write(writes: Batch): void {
     applyBatch(this.entries, writes)
     this.#sorted = undefined
     this.unsynced.push(writes)
-    if (sync) this.#settle(this.unsynced.length)
-    else if (this.unsynced.length > UNSYNCED_MAX) this.#settle(UNSYNCED_MAX / 2)
+    if (this.unsynced.length > UNSYNCED_MAX) this.#settle(UNSYNCED_MAX / 2)
   }
 
   powerLoss(random: SimRandom): void {
@@ -236,15 +235,14 @@ class SimKv implements Kv {
     return this.#later('read', 'kv get', () => names.map((name) => this.#read(name)))
   }
 
-  batch(writes: readonly KvWrite[], options?: { sync?: boolean }): Promise<void> {
+  batch(writes: readonly KvWrite[]): Promise<void> {
     const copy = writes.map((write): KvWrite => {
       const key = Buffer.from(write.key)
       return write.type === 'put'
         ? { type: 'put', key, value: Buffer.from(write.value) }
         : { type: 'delete', key }
     })
-    const sync = options?.sync ?? false
-    return this.#later('write', 'kv batch', () => this.#store.write(copy, sync))
+    return this.#later('write', 'kv batch', () => this.#store.write(copy))
   }
 
   async *entries(range: KvRange = {}): AsyncGenerator<readonly [Buffer, Buffer]> {
@@ -269,11 +267,7 @@ class SimKv implements Kv {
       const isDone = await this.#later('write', 'kv clear', () => {
         const found = this.#store.sorted().filter(({ key }) => isWithin(key, range))
         const some = found.slice(0, ENTRIES_AT_ONCE)
-        if (some.length > 0)
-          this.#store.write(
-            some.map(({ key }) => ({ type: 'delete', key })),
-            false,
-          )
+        if (some.length > 0) this.#store.write(some.map(({ key }) => ({ type: 'delete', key })))
         return some.length === found.length
       })
       if (isDone) return

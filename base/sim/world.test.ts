@@ -300,18 +300,17 @@ describe('base/sim/world', () => {
       for (const seed of seeds(40)) {
         const sim = new SimWorld(seed)
         const kv = await sim.complete(sim.host('a').world.kv.open('/store'))
-        await sim.complete(kv.batch(write('1'), { sync: true }))
-        for (const key of ['2', '3', '4']) await sim.complete(kv.batch(write(key)))
+        for (const key of ['1', '2', '3', '4']) await sim.complete(kv.batch(write(key)))
         sim.host('a').powerLoss()
         const again = await sim.complete(sim.host('a').boot().kv.open('/store'))
         let found = ''
         for (const key of ['1', '2', '3', '4']) {
           found += (await sim.complete(again.get(Buffer.from(key))))?.toString() ?? ''
         }
-        assert.ok('1234'.startsWith(found) && found.length > 0, `seed ${seed}: ${found}`)
+        assert.ok('1234'.startsWith(found), `seed ${seed}: ${found}`)
         kept.add(found)
       }
-      assert.equal(kept.size, 4)
+      assert.equal(kept.size, 5)
     })
 
     it('is included in a copy of its directory', async () => {
@@ -321,7 +320,7 @@ describe('base/sim/world', () => {
       host.world.disk.makeDirectory('/data')
       await sim.complete(kv.batch(write('1')))
       const copy = host.copy('/data')
-      await sim.complete(kv.batch(write('2'), { sync: true }))
+      await sim.complete(kv.batch(write('2')))
       host.powerLoss()
       host.replace('/data', undefined)
       host.replace('/other', copy)

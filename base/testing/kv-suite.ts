@@ -20,8 +20,7 @@ export function kvSuite(name: string, start: () => Promise<KvUnderTest>): void {
     })
     afterEach(() => parts.close())
     const open = () => parts.complete(parts.stores.open(parts.directory))
-    const batch = (kv: Kv, writes: KvWrite[], sync = false) =>
-      parts.complete(kv.batch(writes, { sync }))
+    const batch = (kv: Kv, writes: KvWrite[]) => parts.complete(kv.batch(writes))
     const get = async (kv: Kv, key: string) => {
       const value = await parts.complete(kv.get(bytes(key)))
       return value?.toString('latin1')
@@ -43,7 +42,7 @@ export function kvSuite(name: string, start: () => Promise<KvUnderTest>): void {
 
     it('keeps what it holds when it is closed and opened', async () => {
       const kv = await open()
-      await batch(kv, [put('a', '1')], true)
+      await batch(kv, [put('a', '1')])
       await parts.complete(kv.close())
       const again = await open()
       assert.equal(await get(again, 'a'), '1')

@@ -41,8 +41,8 @@ export class TimedKv implements Kv {
     return this.#time('get', () => this.#kv.getMany(keys))
   }
 
-  batch(writes: readonly KvWrite[], options?: { sync?: boolean }): Promise<void> {
-    return this.#time('batch', () => this.#kv.batch(writes, options))
+  batch(writes: readonly KvWrite[]): Promise<void> {
+    return this.#time('batch', () => this.#kv.batch(writes))
   }
 
   async *entries(range?: KvRange): AsyncGenerator<readonly [Buffer, Buffer]> {
