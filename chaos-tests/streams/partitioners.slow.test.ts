@@ -1,7 +1,8 @@
 /** Tests topics with another partitioner, however the partitions are assigned. */
 import assert from 'node:assert/strict'
+import { crc32 } from 'node:zlib'
 import { variants } from '../../base/testing/test-run.ts'
-import { crc32, partitionForKey } from '../../libraries/client/partitioner.ts'
+import { partitionForKey } from '../../libraries/client/partitioner.ts'
 import { app, json, string, topic } from '../../libraries/streams/app.ts'
 import type { Definition } from '../../libraries/streams/graph/definition.ts'
 import { Site, type Written } from './backlog/site.ts'
