@@ -124,7 +124,7 @@ describe('base/real/cut-rpc', () => {
     one.stream('m', heard)
     one.close()
     await Promise.resolve()
-    assert.deepEqual(heard.ends, ['cancelled'])
+    assert.deepEqual(heard.ends, ['unavailable'])
   })
 
   it('times out calls during a partition', async () => {

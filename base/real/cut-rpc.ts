@@ -72,7 +72,7 @@ class CutPeer implements RpcPeer {
   readonly #peer: RpcPeer
   readonly #address: string
   readonly #isCut: () => boolean
-  readonly #streams = new Set<CutStream | LostStream>()
+  readonly #streams = new Set<CutStream>()
   /** Runs while there are streams. */
   #keepAlive: NodeJS.Timeout | undefined
 
@@ -84,17 +84,13 @@ class CutPeer implements RpcPeer {
 
   stream(method: string, handler: RpcStreamHandler): RpcStream {
     this.#keepAlive ??= this.#startKeepAlive()
-    if (!this.#isCut()) {
-      const stream = new CutStream(handler, this.#isCut, () => this.#forget(stream))
-      this.#streams.add(stream)
-      stream.open(this.#peer.stream(method, stream))
-      return stream
-    }
-    const lost = new LostStream(this.#address, this.#isCut, (error) => {
-      if (this.#forget(lost)) queueMicrotask(() => handler.onClose(error))
-    })
-    this.#streams.add(lost)
-    return lost
+    const stream = new CutStream(handler, this.#isCut, () => this.#forget(stream))
+    this.#streams.add(stream)
+    stream.hasLost = this.#isCut()
+    stream.open(
+      stream.hasLost ? unopened(this.#address, stream) : this.#peer.stream(method, stream),
+    )
+    return stream
   }
 
   async call(method: string, request: Uint8Array, timeoutMs: number): Promise<Buffer> {
@@ -105,8 +101,8 @@ class CutPeer implements RpcPeer {
 
   close(): void {
     for (const stream of [...this.#streams]) {
-      if (stream instanceof LostStream) stream.cancel()
-      else this.#forget(stream)
+      if (stream.hasLost) stream.cancel()
+      this.#forget(stream)
     }
     this.#peer.close()
   }
@@ -120,51 +116,23 @@ class CutPeer implements RpcPeer {
     }, KEEP_ALIVE_MS).unref()
   }
 
-  /** Returns false if the stream had already ended. */
-  #forget(stream: CutStream | LostStream): boolean {
-    if (!this.#streams.delete(stream)) return false
-    if (this.#streams.size === 0) {
-      clearInterval(this.#keepAlive)
-      this.#keepAlive = undefined
-    }
-    return true
+  #forget(stream: CutStream): void {
+    this.#streams.delete(stream)
+    if (this.#streams.size > 0) return
+    clearInterval(this.#keepAlive)
+    this.#keepAlive = undefined
   }
 }
 
-/** A stream that was opened during a partition and never reaches its peer. */
-class LostStream implements RpcStream {
-  readonly hasLost = true
-  readonly remote: string
-  readonly #isCut: () => boolean
-  readonly #onEnd: (error: RpcError) => void
-
-  constructor(remote: string, isCut: () => boolean, onEnd: (error: RpcError) => void) {
-    this.remote = remote
-    this.#isCut = isCut
-    this.#onEnd = onEnd
-  }
-
-  send(): boolean {
-    if (!this.#isCut()) this.fail()
-    return true
-  }
-
-  fail(): void {
-    this.#onEnd(new RpcError('unavailable', 'the network is partitioned'))
-  }
-
-  end(): void {
-    this.cancel()
-  }
-
-  cancel(): void {
-    this.#onEnd(new RpcError('cancelled', 'the stream was cancelled'))
-  }
+/** Stands in for a stream that is opened during a partition, and never reaches its peer. */
+function unopened(remote: string, handler: RpcStreamHandler): RpcStream {
+  const cancel = () => queueMicrotask(() => handler.onClose(undefined))
+  return { remote, send: () => true, end: cancel, cancel }
 }
 
 /** Intercepts the messages between a stream and its handler. */
 class CutStream implements RpcStream, RpcStreamHandler {
-  /** Whether a message was dropped. */
+  /** Whether a message was dropped, or the stream was opened during a partition. */
   hasLost = false
   readonly #handler: RpcStreamHandler
   readonly #isCut: () => boolean
