@@ -26,14 +26,9 @@ export function adminRequests(cluster: UserCluster): AdminRequests {
   return {
     timeoutMs: CHANGE_TIMEOUT_MS,
     async send(request) {
-      const { to, api, newestVersion = Infinity, isChange } = request
+      const { to, api, newestVersion = Infinity, isChange = false } = request
       const version = Math.min(cluster.versionOf(api), newestVersion)
-      return cluster[isChange ? 'change' : 'read'](
-        nodeOf(to),
-        api,
-        version,
-        bodyOf(request, version),
-      )
+      return cluster.request(nodeOf(to), api, version, bodyOf(request, version), { isChange })
     },
     leaders: async (topic) =>
       cluster.topic(topic).partitions.map((one) => leaderOf(cluster.image, one)),

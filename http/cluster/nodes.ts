@@ -103,7 +103,7 @@ async function reportOf(
   const status = await cluster.ask(nodeId, query, {})
   if (status === undefined) return NO_REPORT
   const roundTripMs = cluster.clock.monotonicMs() - askedMs
-  const response = await settled(cluster.read(nodeId, describeLogDirs, 4, { topics: null }))
+  const response = await settled(cluster.request(nodeId, describeLogDirs, 4, { topics: null }))
   const disks = (response instanceof HttpError ? [] : response.results).map((one) => {
     const logs = one.topics.flatMap(({ partitions }) => partitions)
     return {

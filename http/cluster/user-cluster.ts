@@ -190,32 +190,16 @@ export class UserCluster {
     return peerVersionOf(name, levelOfRecords(this.image))
   }
 
-  /** Sends a Kafka request that changes nothing. Throws HttpError if there is no response. */
-  read<Q extends Struct, S extends Struct>(
+  /**
+   * Sends a Kafka request. Throws HttpError if there is no response. A change has a longer timeout,
+   * after which its outcome is unknown.
+   */
+  async request<Q extends Struct, S extends Struct>(
     nodeId: number,
     api: ApiSchema<Q, S>,
     version: number,
     body: Written<Q>,
-  ): Promise<Infer<S>> {
-    return this.#request(nodeId, api, version, body, false)
-  }
-
-  /** Like `read`, with a longer timeout, after which the outcome is unknown. */
-  change<Q extends Struct, S extends Struct>(
-    nodeId: number,
-    api: ApiSchema<Q, S>,
-    version: number,
-    body: Written<Q>,
-  ): Promise<Infer<S>> {
-    return this.#request(nodeId, api, version, body, true)
-  }
-
-  async #request<Q extends Struct, S extends Struct>(
-    nodeId: number,
-    api: ApiSchema<Q, S>,
-    version: number,
-    body: Written<Q>,
-    isChange: boolean,
+    { isChange = false } = {},
   ): Promise<Infer<S>> {
     assert(version <= this.versionOf(api), `every node knows ${api.name} version ${version}`)
     const throttleKey = `${nodeId} ${api.key} ${this.user.principal}`

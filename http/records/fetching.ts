@@ -34,7 +34,8 @@ export function fetchBatches(cluster: UserCluster, from: FetchFrom): Promise<Fet
   const { topic, partition, offset: fetchOffset, maxBytes, isReadCommitted } = from
   return retried(cluster, async () => {
     for (;;) {
-      const response = await cluster.read(cluster.leader(topic, partition), fetch, FETCH_VERSION, {
+      const leader = cluster.leader(topic, partition)
+      const response = await cluster.request(leader, fetch, FETCH_VERSION, {
         replicaId: -1,
         maxWaitMs: EMPTY_AFTER_MS,
         minBytes: 1,

@@ -40,11 +40,13 @@ export async function produceRecord(
   { key, value, headers }: RecordContent,
 ): Promise<number> {
   const records = encodeBatch([{ timestampMs: cluster.clock.nowMs(), key, value, headers }])
-  const { responses } = await cluster.change(cluster.leader(topic, partition), produce, 9, {
+  const body = {
     acks: ACKS_ALL,
     timeoutMs: CHANGE_TIMEOUT_MS,
     topicData: [{ name: topic, partitionData: [{ index: partition, records }] }],
-  })
+  }
+  const leader = cluster.leader(topic, partition)
+  const { responses } = await cluster.request(leader, produce, 9, body, { isChange: true })
   const result = responses[0]?.partitionResponses[0]
   expectSuccess(result, `produce to ${topic}-${partition}`)
   return result!.baseOffset
