@@ -18,7 +18,7 @@ const EVERY_SECOND = { everyMs: 1000 }
 const job = (key?: string) => ({ key: key ? Buffer.from(key) : null, value: Buffer.from('tick') })
 const runFor = (all: Operated, ms: number) => all.cluster.sim.runFor(ms)
 const limit = (all: Operated, q: SimQueue, name: string, bytes: number) =>
-  all.ask(writeConfigs(q.client, { type: 'topic', name }, { 'max.message.bytes': `${bytes}` }))
+  all.ask(writeConfigs(q.client, { topic: name }, { 'max.message.bytes': `${bytes}` }))
 
 /** The setting of each option, and some options with the values that they store. */
 const STORED: Record<string, [WorkOptions<string>, string][]> = {

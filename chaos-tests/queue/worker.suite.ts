@@ -335,7 +335,7 @@ function optionTests(): void {
     await q.jobs.work(options, async (_, { attempt }) => {
       if (attempt > 1) return
       const settings = { 'share.record.lock.duration.ms': '60000' }
-      await writeConfigs(q.client.cluster, { type: 'group', name: q.name }, settings)
+      await writeConfigs(q.client.cluster, { group: q.name }, settings)
       await sleep(7000) // The job outlasts the original lock.
     })
     await q.untilCompleted(1)
@@ -528,7 +528,7 @@ function featureTests(): void {
   it('starts without AlterConfigs in a prepared group that has no spare deliveries', async () => {
     await using q = fixture()
     await (await q.jobs.work({}, () => {})).close()
-    const group = { type: 'group', name: q.name } as const
+    const group = { group: q.name }
     await writeConfigs(q.client.cluster, group, { 'share.spare.delivery.count': '0' })
     await q.odradek('acl', 'allow', 'read', 'describe-configs', '--everybody', '--group', q.name)
     await q.add('job')

@@ -50,7 +50,7 @@ describe('an interrupted application', () => {
 
   function limit(name: string, bytes: number): Promise<void> {
     const configs = { 'max.message.bytes': String(bytes) }
-    return writeConfigs(client.cluster, { type: 'topic', name }, configs)
+    return writeConfigs(client.cluster, { topic: name }, configs)
   }
 
   async function openTransaction(name: string, partition: number, transactionalId = 'other') {

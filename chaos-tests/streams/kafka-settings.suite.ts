@@ -246,7 +246,7 @@ function topicTests(): void {
     await client.make('old-sums-changelog')
     await client.cluster.leaders('old-sums-changelog')
     await (await summer('old').start(optionsFor(ports.plain))).close()
-    const found = await readConfigs(client.cluster, { type: 'topic', name: 'old-sums-changelog' })
+    const found = await readConfigs(client.cluster, { topic: 'old-sums-changelog' })
     const settings = ['message.timestamp.type', 'cleanup.policy', 'retention.bytes']
     assert.deepEqual(
       settings.map((name) => found.get(name)?.value),

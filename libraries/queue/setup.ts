@@ -407,7 +407,7 @@ async function apply(found: Found, plan: GroupPlan, settings: Configs, validateO
 /** Returns the size limit that lets any job of a queue be a dead letter, if the ACLs show it. */
 async function roomFor(cluster: Cluster, queue: string): Promise<Configs> {
   try {
-    const limit = (await readConfigs(cluster, { type: 'topic', name: queue })).get(MAX_BYTES)
+    const limit = (await readConfigs(cluster, { topic: queue })).get(MAX_BYTES)
     return { [MAX_BYTES]: `${Math.min(Number(limit!.value) + LETTER_HEADER_BYTES, INT_MAX)}` }
   } catch (error) {
     if (!hasCode(error, DENIED)) throw error
@@ -441,7 +441,7 @@ export async function prepareDeadLetters(
       code: 'unauthorized',
     })
   }
-  const resource = { type: 'topic', name } as const
+  const resource = { topic: name }
   try {
     const found = await readConfigs(cluster, resource)
     if (found.get(TAKES_DEAD_LETTERS)?.value !== 'true')

@@ -86,10 +86,9 @@ async function create(
  * cause wrong results, and logs a retention limit that remains.
  */
 async function correct(cluster: Cluster, name: string, configs: Configs, log: Log): Promise<void> {
-  const topic = { type: 'topic', name } as const
   let found: Map<string, ConfigValue>
   try {
-    found = await readConfigs(cluster, topic)
+    found = await readConfigs(cluster, { topic: name })
   } catch (error) {
     // Without the DescribeConfigs ACL, whoever created the topic is responsible for its settings.
     if (hasCode(error, DENIED)) return
@@ -131,7 +130,7 @@ export async function trySetting(
   configs: Configs,
 ): Promise<boolean> {
   try {
-    await writeConfigs(cluster, { type: 'topic', name }, configs)
+    await writeConfigs(cluster, { topic: name }, configs)
     return true
   } catch (error) {
     if (hasCode(error, [...DENIED, ...INVALID])) return false

@@ -22,7 +22,7 @@ export async function topicSetting(
   setting: string,
 ): Promise<string | null | undefined> {
   try {
-    return (await readConfigs(cluster, { type: 'topic', name })).get(setting)?.value ?? null
+    return (await readConfigs(cluster, { topic: name })).get(setting)?.value ?? null
   } catch (error) {
     if (hasCode(error, [TOPIC_AUTHORIZATION_FAILED])) return null
     if (hasCode(error, [UNKNOWN_TOPIC_OR_PARTITION])) return undefined

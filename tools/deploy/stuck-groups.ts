@@ -83,7 +83,7 @@ async function prepare(cluster: Cluster): Promise<void> {
     'share.topics': TOPIC,
     'errors.deadletterqueue.topic.name': DEAD_LETTERS,
   }
-  await writeConfigs(cluster, { type: 'group', name: SHARE_GROUP }, settings)
+  await writeConfigs(cluster, { group: SHARE_GROUP }, settings)
   const records = Array.from({ length: HELD_RECORDS + 1 }, () => ({ value: Buffer.from('job') }))
   await new Producer(cluster).send(TOPIC, records)
 }

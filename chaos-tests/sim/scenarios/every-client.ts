@@ -174,7 +174,7 @@ export class EveryClient {
     const client = admin.connect(TIMING.timeoutMs)
     await this.#all.ask(createTopic(client, admin.name, 1, {}))
     this.#repeat(admin, (count) =>
-      writeConfigs(client, { type: 'topic', name: admin.name }, { 'retention.ms': `${count}000` }),
+      writeConfigs(client, { topic: admin.name }, { 'retention.ms': `${count}000` }),
     )
     const registry = this.#contextOf(`registry-${id}`)
     let nodeId = id

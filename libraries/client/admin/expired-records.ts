@@ -42,7 +42,7 @@ export class ExpiredRecords {
     // A producer need not have this permission, and a denied request would appear in the audit log.
     const operations = await topicOperations(remoteRequests(this.#cluster), [name])
     if (!allows(operations.get(name), 'describeConfigs')) return Infinity
-    const configs = await readConfigs(this.#cluster, { type: 'topic', name })
+    const configs = await readConfigs(this.#cluster, { topic: name })
     const setting = (key: string) => configs.get(key)?.value ?? ''
     const retentionMs = Number(setting('retention.ms') || -1)
     const isLimited = retentionMs >= 0 && setting('cleanup.policy').includes('delete')

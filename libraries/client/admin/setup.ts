@@ -5,15 +5,10 @@ import { hasCode } from '../errors.ts'
 import * as configs from './configs.ts'
 import { type AdminRequests, remoteRequests } from './requests.ts'
 import * as topics from './topics.ts'
-import type { ConfigValue } from './types.ts'
+import type { ConfigResource, ConfigValue } from './types.ts'
 
 export type { ConfigValue }
 export type Configs = Readonly<Record<string, string>>
-
-export interface ConfigResource {
-  readonly type: 'topic' | 'group'
-  readonly name: string
-}
 
 export function topicExists(cluster: Cluster, name: string): Promise<boolean> {
   return topics.topicExists(remoteRequests(cluster), name)
@@ -39,7 +34,7 @@ export function readConfigs(
   cluster: Cluster,
   resource: ConfigResource,
 ): Promise<Map<string, ConfigValue>> {
-  return configs.readConfigs(patient(remoteRequests(cluster)), named(resource))
+  return configs.readConfigs(patient(remoteRequests(cluster)), resource)
 }
 
 /** Sets some settings of a topic or group, and leaves the others unchanged. */
@@ -48,7 +43,7 @@ export function writeConfigs(
   resource: ConfigResource,
   settings: Configs,
 ): Promise<void> {
-  return configs.alterConfigs(patient(remoteRequests(cluster)), named(resource), settings)
+  return configs.alterConfigs(patient(remoteRequests(cluster)), resource, settings)
 }
 
 /** Also retries a missing topic, because a new one takes time to reach every node. */
@@ -58,8 +53,4 @@ function patient(requests: AdminRequests): AdminRequests {
     throw Object.assign(error, { isFinal: false })
   }
   return { ...requests, retried: (attempt) => requests.retried(() => attempt().catch(temporary)) }
-}
-
-function named({ type, name }: ConfigResource) {
-  return type === 'topic' ? { topic: name } : { group: name }
 }
