@@ -1,5 +1,5 @@
 /** The client side of OAUTHBEARER: obtains the token that a client presents to brokers. */
-import type { Timer } from '../clock.ts'
+import { inTime } from '../clock.ts'
 import { messageOf } from '../errors.ts'
 import type { IssuerDeps } from './issuer-keys.ts'
 
@@ -93,20 +93,14 @@ async function called(
 ): Promise<string> {
   if (typeof token === 'string') return token
   const limitMs = Math.min(timeoutMs, FETCH_MS)
-  let timer: Timer | undefined
-  const expired = new Promise<never>((_, reject) => {
-    const error = () =>
-      Object.assign(new Error(`no result within ${limitMs} ms`), { code: 'ETIMEDOUT' })
-    timer = clock.after(limitMs, () => reject(error()))
-  })
+  const expired = () =>
+    Object.assign(new Error(`no result within ${limitMs} ms`), { code: 'ETIMEDOUT' })
   try {
-    return await Promise.race([token(), expired])
+    return await inTime(clock, limitMs, Promise.resolve(token()), expired)
   } catch (error) {
     throw new TokenSourceError(`the token function failed: ${messageOf(error)}`, true, {
       cause: error,
     })
-  } finally {
-    timer?.cancel()
   }
 }
 

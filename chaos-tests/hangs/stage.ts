@@ -1,8 +1,10 @@
 /** The clients and checks that the suites of hanging services share. */
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { inTime } from '../../base/clock.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { NONE } from '../../base/wire/errors.ts'
@@ -13,7 +15,6 @@ import { ZERO_UUID } from '../../base/wire/schema.ts'
 import { TOKEN_AUDIENCE, type TokenLogin } from '../../http/testing/token-login.ts'
 import { connect, string, topic } from '../../libraries/client/client.ts'
 import { BrokerConnection } from '../../libraries/client/connection.ts'
-import { inTime } from '../../libraries/client/within.ts'
 import type { Ports, ServerProcess } from '../../tools/rig/processes.ts'
 
 export const QUIET = { handleSignals: false, log() {} }

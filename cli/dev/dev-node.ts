@@ -6,7 +6,9 @@ import { isIP } from 'node:net'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { hostPort } from '../../base/address.ts'
+import { inTime } from '../../base/clock.ts'
 import { UserError } from '../../base/errors.ts'
+import { realClock } from '../../base/real/clock.ts'
 import { commandOf } from '../../base/shell-command.ts'
 import type { Fault } from '../../http/dev-faults.ts'
 import { PROGRAM } from '../../node/version.ts'
@@ -276,13 +278,10 @@ export class DevNode {
   /**
    * Waits for readiness. Returns undefined if the node exits first; throws UserError on timeout.
    */
-  async ready(timeoutMs: number): Promise<ReadyNode | undefined> {
-    let timer: NodeJS.Timeout | undefined
-    const isLate = new Promise<never>((_, reject) => {
-      const error = new UserError(`node ${this.plan.id} did not become ready in time; see its log`)
-      timer = setTimeout(() => reject(error), timeoutMs)
-    })
-    return Promise.race([this.#ready, isLate]).finally(() => clearTimeout(timer))
+  ready(timeoutMs: number): Promise<ReadyNode | undefined> {
+    const late = () =>
+      new UserError(`node ${this.plan.id} did not become ready in time; see its log`)
+    return inTime(realClock, timeoutMs, this.#ready, late)
   }
 }
 

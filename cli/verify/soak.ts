@@ -1,7 +1,7 @@
 /** Keeps writing, consuming, committing and completing transactions while nodes fail. */
+import { within } from '../../base/clock.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { ClientError } from '../../libraries/client/errors.ts'
-import { within } from '../../libraries/client/within.ts'
 import { Traffic } from '../traffic/traffic.ts'
 import type { NodeProbe } from './node-probe.ts'
 import { type Problem, problemIn, type TrafficReport } from './report.ts'

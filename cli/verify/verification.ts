@@ -4,6 +4,7 @@
  */
 
 import { hostPort } from '../../base/address.ts'
+import { inTime } from '../../base/clock.ts'
 import {
   GROUP_ID_NOT_FOUND,
   INVALID_REPLICATION_FACTOR,
@@ -30,7 +31,6 @@ import { Cluster } from '../../libraries/client/cluster.ts'
 import { BrokerConnection } from '../../libraries/client/connection.ts'
 import { ClientError, hasCode } from '../../libraries/client/errors.ts'
 import { viewAt } from '../../libraries/client/majority.ts'
-import { inTime } from '../../libraries/client/within.ts'
 import { healthOfNode } from '../client/node-health.ts'
 import { isExpected } from '../traffic/traffic.ts'
 import { leftoversOfKilledRuns } from './leftovers.ts'

@@ -3,6 +3,7 @@
  * its successor, detect a retried batch (idempotence, KIP-98).
  */
 
+import { inTime } from '../../base/clock.ts'
 import type { Codec } from '../../base/wire/batch/compression.ts'
 import { encodeBatch, type NewRecord } from '../../base/wire/batch/records.ts'
 import {
@@ -19,7 +20,6 @@ import { PRODUCE_CHANNEL } from './observe/channels.ts'
 import { ProduceRequests } from './produce-requests.ts'
 import { isBeforeAppend, persist } from './retry.ts'
 import type { TopicView } from './topic-table.ts'
-import { inTime } from './within.ts'
 
 export interface BatchWriterOptions {
   readonly acks?: -1 | 1

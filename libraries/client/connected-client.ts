@@ -1,5 +1,6 @@
 /** Implements `Client`, on the real network or in a simulation. */
 
+import { within } from '../../base/clock.ts'
 import { UserError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import { nextTurn } from '../../base/slices.ts'
@@ -18,7 +19,6 @@ import { senderOf } from './produce/sender.ts'
 import { Transactions } from './produce/transactions.ts'
 import { BUFFER_BYTES, Producer, type ProducerOptions } from './producer.ts'
 import type { Client, TransactionalOptions, TransactionalProducer } from './types.ts'
-import { within } from './within.ts'
 
 export interface ClientDeps {
   /** The connections for sending and administration. Each consumer opens its own. */

@@ -5,6 +5,7 @@
  *
  * Invariant: a call fails only for a reason that concerns its own records or its partition.
  */
+import { inTime } from '../../base/clock.ts'
 import { nextTurn } from '../../base/slices.ts'
 import {
   MESSAGE_TOO_LARGE,
@@ -19,7 +20,6 @@ import { type Partitioner, partitionForKey } from './partitioner.ts'
 import { type ProducerRecord, sizeOf } from './producer-record.ts'
 import { isOfRecord, isTransient, persist } from './retry.ts'
 import type { TopicView } from './topic-table.ts'
-import { inTime } from './within.ts'
 
 export { type ProducerRecord, sizeOf }
 

@@ -5,6 +5,7 @@
  * Invariants: operations take effect in the order of the calls, and so do jobs with the same key.
  */
 
+import { inTime } from '../../base/clock.ts'
 import { UserError, type UserErrorCode } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import { nextTurn } from '../../base/slices.ts'
@@ -42,7 +43,6 @@ import { ClientError, contextOf, deliveryTimedOut, hasCode } from '../client/err
 import type { Log } from '../client/observe/log.ts'
 import type { ProducerRecord } from '../client/producer.ts'
 import { isTransient, persist } from '../client/retry.ts'
-import { inTime } from '../client/within.ts'
 import { explained } from './error-messages.ts'
 import type { AddedJob } from './job.ts'
 import { type Connection, JobProducer } from './job-producer.ts'

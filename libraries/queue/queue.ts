@@ -5,6 +5,7 @@
  *     await mails.add({ to: 'user@example.com' })
  *     await mails.work({ concurrency: 20, deadLetter: 'dlq.mails' }, (mail) => send(mail))
  */
+import { inTime } from '../../base/clock.ts'
 import { UserError } from '../../base/errors.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { realRandom } from '../../base/real/random.ts'
@@ -21,7 +22,6 @@ import type { ProducerRecord } from '../client/producer.ts'
 import type { Codec } from '../client/topics/codec.ts'
 import { checkTopicName } from '../client/topics/topic.ts'
 import type { Client } from '../client/types.ts'
-import { inTime } from '../client/within.ts'
 import { Adder } from './adder.ts'
 import { explained } from './error-messages.ts'
 import { Inspection } from './inspection.ts'

@@ -4,9 +4,9 @@
  *
  * Invariant: a partition is opened at the group's committed offset, with the state at that offset.
  */
+import { within } from '../../base/clock.ts'
 import type { Holder } from '../client/group/membership.ts'
 import type { CommittedPosition } from '../client/group-member.ts'
-import { within } from '../client/within.ts'
 import { AGAIN_MS, type CommitListener, CommitLoop } from './commit-loop.ts'
 import { logRecreated } from './error-messages.ts'
 import { Fetcher } from './fetcher.ts'

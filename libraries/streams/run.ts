@@ -4,12 +4,12 @@
  * global tables. The other loops keep no state: they poll for what the tasks need to know.
  */
 
+import { within } from '../../base/clock.ts'
 import { messageOf } from '../../base/errors.ts'
 import { PrometheusMetrics } from '../../base/real/exposition.ts'
 import { RepeatedLine } from '../../base/repeated-line.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { isTransient } from '../client/retry.ts'
-import { within } from '../client/within.ts'
 import { Assignment } from './assignment.ts'
 import { isUnknownTopic, missingInput, withExplanation } from './error-messages.ts'
 import { GlobalReader } from './global-reader.ts'

@@ -1,4 +1,5 @@
 /** The controller's side of the mirror: it changes the metadata, and collects the status. */
+import { within } from '../../base/clock.ts'
 import { messageOf, UserError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import { nextTurn } from '../../base/slices.ts'
@@ -52,7 +53,6 @@ import { lookUpTopics, type TopicOffsets } from '../../libraries/client/admin/mi
 import { once, remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { listTopics } from '../../libraries/client/admin/topics.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
-import { within } from '../../libraries/client/within.ts'
 import { allOf } from '../../storage/log/concurrency.ts'
 import { failed, failureOf, type NodeCalls, type RestoredPositions } from '../backup/calls.ts'
 import { coordinatorOf, type PositionDeps } from '../backup/positions.ts'

@@ -1,5 +1,7 @@
 /** odradek transaction list|describe|abort */
+
 import type { Command } from 'commander'
+import { inTime } from '../../../base/clock.ts'
 import { UserError } from '../../../base/errors.ts'
 import { TRANSACTIONAL_ID_NOT_FOUND } from '../../../base/wire/errors.ts'
 import { abortHanging, findHanging } from '../../../libraries/client/admin/hanging.ts'
@@ -17,7 +19,6 @@ import type {
 } from '../../../libraries/client/admin/types.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { ClientError, KafkaError } from '../../../libraries/client/errors.ts'
-import { inTime } from '../../../libraries/client/within.ts'
 import { fromEachNode } from '../../client/each-node.ts'
 import {
   durationIn,

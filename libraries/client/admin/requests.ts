@@ -2,6 +2,7 @@
  * What an admin operation needs from a cluster. A remote client implements it here, and a node
  * implements it for the HTTP API, so that each operation is written once.
  */
+import { inTime } from '../../../base/clock.ts'
 import type { ApiSchema } from '../../../base/wire/api-schema.ts'
 import {
   REQUEST_TIMED_OUT,
@@ -15,7 +16,6 @@ import { ofAttempt } from '../consume/attempt.ts'
 import { CoordinatorLink, GROUP_KEY, TRANSACTION_KEY } from '../coordinator.ts'
 import { ClientError, check, hasCode, KafkaError } from '../errors.ts'
 import { isTransient, persist } from '../retry.ts'
-import { inTime } from '../within.ts'
 
 export type Target =
   | 'any'

@@ -5,6 +5,7 @@
  *
  * Invariant: it ends only through `close` or `fail`, and both settle `done`.
  */
+import { within } from '../../../base/clock.ts'
 import { messageOf, UserError } from '../../../base/errors.ts'
 import { RepeatedLine } from '../../../base/repeated-line.ts'
 import {
@@ -24,7 +25,6 @@ import type { Log } from '../observe/log.ts'
 import type { OffsetSpec } from '../options/values.ts'
 import { isTransient, persist } from '../retry.ts'
 import type { ConsumerHealth } from '../types.ts'
-import { within } from '../within.ts'
 import { Claim } from './claim.ts'
 import { finishedIn, withFinished } from './finished-offsets.ts'
 import { FirstCounts } from './first-counts.ts'
