@@ -16,6 +16,8 @@ export function formatOf(text: string): Format {
   return found
 }
 
+export const isText = (format: Format): boolean => format === 'text' || format === 'wide'
+
 export interface Column<T> {
   readonly title: string
   readonly value: (row: T) => string | number
@@ -115,7 +117,7 @@ export function printRows<T extends object>(
 
 /** Prints `text`, or the result in a format for programs. */
 export function printResult(result: object, format: Format, text: string): void {
-  if (format === 'text' || format === 'wide') print(text)
+  if (isText(format)) print(text)
   else if (format === 'yaml') for (const line of yamlOf(result, '')) print(line)
   else print(JSON.stringify(result, null, format === 'json' ? 2 : undefined))
 }

@@ -24,7 +24,7 @@ import {
   withCluster,
   withSharedOptions,
 } from '../client/session.ts'
-import { type Format, print, printRows, printStatus, yamlOf } from '../output.ts'
+import { type Format, isText, printResult, printRows, printStatus } from '../output.ts'
 
 interface QueueOptions extends SharedOptions {
   readonly group?: string
@@ -136,10 +136,7 @@ async function describe(
     deadLetters,
     partitions,
   }
-  if (format === 'yaml') return print(yamlOf(all, '').join('\n'))
-  if (format === 'json' || format === 'ndjson') {
-    return print(JSON.stringify(all, null, format === 'json' ? 2 : undefined))
-  }
+  if (!isText(format)) return printResult(all, format, '')
   const deadText = letters === undefined ? '' : `  dead letters ${deadLetters} in ${letters.topic}`
   printStatus(
     `queue ${queue}  group ${group}  workers ${workers.length}  ` +

@@ -26,7 +26,7 @@ import {
   withCluster,
   withSharedOptions,
 } from '../../client/session.ts'
-import { type Format, print, printRows, printStatus, yamlOf } from '../../output.ts'
+import { type Format, isText, print, printResult, printRows, printStatus } from '../../output.ts'
 import { addRebalanceCommand } from '../placement/rebalance.ts'
 import { addVoterCommands } from '../placement/voter.ts'
 import { addClaimStoreCommand } from './claim-store.ts'
@@ -240,29 +240,28 @@ export function summaryOf({ verdict, text, nodes }: ClusterHealth): string {
 
 function printHealth(health: ClusterHealth, format: Format): void {
   const { text, ...data } = health
-  if (format === 'json') print(JSON.stringify(data, null, 2))
-  else if (format === 'ndjson') print(JSON.stringify(data))
-  else if (format === 'yaml') print(yamlOf(data, '').join('\n'))
-  else {
-    print(summaryOf(health))
-    for (const { node, kind, resource, durationMs, evidence, action } of health.findings) {
-      print(`\n${kind}: ${resource} (seen by node ${node} for ${Math.round(durationMs / 1000)} s)`)
-      print(`  ${evidence}\n  ${action}`)
-    }
-    const total = health.nodes.reduce((sum, { findingCount }) => sum + findingCount, 0)
-    const omitted = total - health.findings.length
-    if (omitted > 0) print(`\n${omitted} more findings of these kinds are not listed.`)
-    const silent = idsOf(health.nodes, 'unreachable').join(', ')
-    if (silent !== '' && text.isLeaderless) {
-      print(
-        `\nThe nodes that did not respond (IDs: ${silent}) may still have a working quorum. ` +
-          'Before you change anything, check whether they are running, and run this ' +
-          'command on one of them.',
-      )
-    }
-    for (const { kind, evidence, action } of health.warnings) {
-      printStatus(`\nwarning: ${kind}\n  ${evidence}\n  ${action}`)
-    }
+  if (!isText(format)) {
+    printResult(data, format, '')
+    return
+  }
+  print(summaryOf(health))
+  for (const { node, kind, resource, durationMs, evidence, action } of health.findings) {
+    print(`\n${kind}: ${resource} (seen by node ${node} for ${Math.round(durationMs / 1000)} s)`)
+    print(`  ${evidence}\n  ${action}`)
+  }
+  const total = health.nodes.reduce((sum, { findingCount }) => sum + findingCount, 0)
+  const omitted = total - health.findings.length
+  if (omitted > 0) print(`\n${omitted} more findings of these kinds are not listed.`)
+  const silent = idsOf(health.nodes, 'unreachable').join(', ')
+  if (silent !== '' && text.isLeaderless) {
+    print(
+      `\nThe nodes that did not respond (IDs: ${silent}) may still have a working quorum. ` +
+        'Before you change anything, check whether they are running, and run this ' +
+        'command on one of them.',
+    )
+  }
+  for (const { kind, evidence, action } of health.warnings) {
+    printStatus(`\nwarning: ${kind}\n  ${evidence}\n  ${action}`)
   }
 }
 

@@ -2,7 +2,7 @@
 
 import { bytesText, counted, durationText } from '../../../base/units.ts'
 import type { RebalancePlan } from '../../../base/wire/messages/rebalance.ts'
-import { type Format, print, printRows, printStatus, yamlOf } from '../../output.ts'
+import { type Format, isText, print, printResult, printRows, printStatus } from '../../output.ts'
 
 /** `-o wide` lists all moves. */
 const LISTED_MOVES_MAX = 20
@@ -38,10 +38,8 @@ const isCopied = ({ from, to }: RebalancePlan['moves'][number]): boolean =>
 export function printPlan(plan: RebalancePlan, bytesPerSecond: number, format: Format): void {
   const { nodes, omittedCount } = plan
   const moves = plan.moves.map(({ earlierTo: _, ...move }) => move)
-  if (format === 'json') print(JSON.stringify({ moves, nodes }, null, 2))
-  else if (format === 'ndjson') print(JSON.stringify({ moves, nodes }))
-  else if (format === 'yaml') print(yamlOf({ moves, nodes }, '').join('\n'))
-  else printTables(plan, format)
+  if (isText(format)) printTables(plan, format)
+  else printResult({ moves, nodes }, format, '')
   if (moves.length === 0) return
   const copies = moves.flatMap(({ from, to, sizeBytes: bytes }) =>
     to.filter((id) => !from.includes(id)).map((id) => ({ from: from[0]!, to: id, bytes })),

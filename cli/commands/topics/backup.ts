@@ -14,7 +14,7 @@ import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
-import { type Format, print, printResult, printRows, printStatus } from '../../output.ts'
+import { type Format, isText, print, printResult, printRows, printStatus } from '../../output.ts'
 import { splitSetting } from './topic.ts'
 
 /** The interval between progress lines grows with the time that has passed. */
@@ -69,7 +69,6 @@ function checked(id: string | undefined): string | undefined {
   return id
 }
 
-const isText = (format: Format) => format === 'text' || format === 'wide'
 const timeText = (ms: number) => `${new Date(ms).toISOString().slice(0, 19)}Z`
 
 function progressPrinter({ clock }: Cluster, verb: string): (progress: BackupProgress) => void {

@@ -18,7 +18,7 @@ import {
 } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
 import { forEach } from '../../outcomes.ts'
-import { print, printRows, printStatus, yamlOf } from '../../output.ts'
+import { isText, print, printResult, printRows, printStatus } from '../../output.ts'
 import { type Move, movesOf, progressOf } from '../placement/reassignments.ts'
 import { deletionBy } from './deletion-preview.ts'
 import { removeTopics } from './remove-topics.ts'
@@ -133,14 +133,9 @@ function addDescribe(topic: Command): void {
         }))
         .sort((a, b) => a.partition - b.partition)
       const configs = await topicSettings(cluster, name)
-      if (format === 'json' || format === 'ndjson') {
-        print(JSON.stringify({ name, id: found!.topicId, configs, partitions }, null, 2))
-        return
-      }
-      if (format === 'yaml') {
-        for (const line of yamlOf({ name, id: found!.topicId, configs, partitions }, ''))
-          print(line)
-        return
+      if (!isText(format)) {
+        const description = { name, id: found!.topicId, configs, partitions }
+        return printResult(description, format === 'ndjson' ? 'json' : format, '')
       }
       print(`topic ${name}  id ${found!.topicId}`)
       for (const [key, value] of Object.entries(configs)) print(`  ${key}=${value}`)
