@@ -5,14 +5,15 @@
  * Invariant: the credentials go only to a server of this cluster that has asked for them, and only
  * over TLS or the loopback interface.
  */
+
 import type { IncomingMessage } from 'node:http'
 import type { RequestOptions } from 'node:https'
 import { text } from 'node:stream/consumers'
 import { asTrustAnchors } from '../../base/pem.ts'
 import { CLUSTER_HEADER } from '../../http/api/common.ts'
+import { isLoopbackHost } from '../../http/server/exposure.ts'
 import { type SaslCredentials, tokenOf } from '../../libraries/client/connection.ts'
 import { basicAuthorization, httpRequest } from '../../libraries/schemas/http-transport.ts'
-import { isLoopback } from '../commands/support/doctor-checks.ts'
 import { printStatus } from '../output.ts'
 import { accessOf, securityOf } from './client-properties.ts'
 
@@ -94,7 +95,7 @@ export class HttpClient {
   async #loginFor(url: URL, { headers }: IncomingMessage): Promise<SaslCredentials | undefined> {
     const { login } = accessOf(this.#file)
     if (login === undefined) return undefined
-    const isPrivate = url.protocol === 'https:' || isLoopback(url.hostname.replace(/^\[|\]$/g, ''))
+    const isPrivate = url.protocol === 'https:' || isLoopbackHost(url.hostname)
     const hasOwnCa = this.#tlsByOrigin.get(url.origin)?.ca !== undefined
     const clusterId = headers[CLUSTER_HEADER]?.toString()
     if (isPrivate && (await this.#isOwn(clusterId, hasOwnCa))) return login

@@ -25,7 +25,9 @@ export function isLoopback(address: string | undefined): boolean {
   return address === '::1' || /^(::ffff:)?127\.\d+\.\d+\.\d+$/.test(address)
 }
 
-export const isLoopbackHost = (host: string): boolean => host === 'localhost' || isLoopback(host)
+/** An IPv6 address may be in brackets, as in a URL. */
+export const isLoopbackHost = (host: string): boolean =>
+  host === 'localhost' || host === '[::1]' || isLoopback(host)
 
 /** Returns the names in `http.hosts`, in lower case. */
 export function hostNames(settings: Settings): string[] {

@@ -49,7 +49,7 @@ export function proxySign(
   // By default, HAProxy changes nothing, so Host names the proxy instead of this socket.
   if (target === undefined || !isLoopback(socket.localAddress)) return undefined
   if (allowsAnyName && Number(target.port) === socket.localPort) return undefined
-  const isOwnName = isLoopbackHost(target.hostname.replace(/^\[|\]$/g, ''))
+  const isOwnName = isLoopbackHost(target.hostname)
   const isOwnPort = target.port === '' || Number(target.port) === socket.localPort
   return isOwnName && isOwnPort ? undefined : 'its Host is not the address of this node'
 }

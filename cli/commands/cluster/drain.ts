@@ -1,4 +1,5 @@
 /** odradek node drain: moves leadership away from the node on this machine. */
+
 import { text } from 'node:stream/consumers'
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
@@ -10,11 +11,11 @@ import {
 } from '../../../http/api/node.ts'
 import { ROUTES, urlPathOf } from '../../../http/api/routes.ts'
 import { readDrainToken } from '../../../http/server/drain-token.ts'
+import { isLoopbackHost } from '../../../http/server/exposure.ts'
 import { httpUrlOf } from '../../client/http-address.ts'
 import { HttpClient } from '../../client/http-client.ts'
 import { commandConfigOption, EXIT, timeoutOf } from '../../client/session.ts'
 import { printStatus } from '../../output.ts'
-import { isLoopback } from '../support/doctor-checks.ts'
 
 const DEFAULT_HTTP = '127.0.0.1:9644'
 /** How long the node may take to respond after the drain has timed out. */
@@ -107,6 +108,6 @@ function tokenFor(body: string, { hostname, port }: URL): string | undefined {
   } catch {
     return undefined
   }
-  if (typeof file !== 'string' || !isLoopback(hostname.replace(/^\[|\]$/g, ''))) return undefined
+  if (typeof file !== 'string' || !isLoopbackHost(hostname)) return undefined
   return readDrainToken(file, Number(port || 80))
 }

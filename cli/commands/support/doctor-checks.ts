@@ -2,11 +2,12 @@
  * The checks of `odradek doctor`. Each finding is one sentence, and a problem includes its remedy.
  * The checks have no side effects: a port that is tested is released immediately.
  */
+
 import { accessSync, constants, existsSync, statfsSync } from 'node:fs'
-import { isIP } from 'node:net'
 import { dirname, resolve } from 'node:path'
 import type { Address } from '../../../base/address.ts'
 import { spaceOf } from '../../../base/real/disk-space.ts'
+import { isLoopbackHost } from '../../../http/server/exposure.ts'
 import { bindError, connectError } from '../../client/ports.ts'
 
 export type Verdict = 'ok' | 'warn' | 'fail'
@@ -155,7 +156,7 @@ export async function advertisedFindings(
       const change = `change advertised.listeners of node ${nodeId}`
       const fail = (says: string) => finding('advertised', 'fail', `${says}; ${change}`)
       if (other !== undefined) return fail(`nodes ${other} and ${nodeId} both advertise ${address}`)
-      if (isLoopback(host) && !isLoopback(bootstrapHost)) {
+      if (isLoopbackHost(host) && !isLoopbackHost(bootstrapHost)) {
         return fail(`node ${nodeId} advertises ${address}, which is a loopback address`)
       }
       const code = await connectError(broker, timeoutMs)
@@ -172,8 +173,4 @@ const REASONS: Readonly<Record<string, string>> = {
   EHOSTUNREACH: 'which is unreachable from this machine',
   ENETUNREACH: 'which is unreachable from this machine',
   ETIMEDOUT: 'where the connection timed out',
-}
-
-export function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || (isIP(host) === 4 && host.startsWith('127.'))
 }

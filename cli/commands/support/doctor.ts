@@ -14,6 +14,7 @@ import { RealDisk } from '../../../base/real/disk.ts'
 import { openObjectStore } from '../../../base/real/object-stores.ts'
 import { realRandom } from '../../../base/real/random.ts'
 import { systemText } from '../../../base/real/system-text.ts'
+import { isLoopbackHost } from '../../../http/server/exposure.ts'
 import { storeConfigOf } from '../../../kafka/config/object-store.ts'
 import type { Settings } from '../../../kafka/config/settings.ts'
 import { rejectForeignDirectories } from '../../../kafka/metadata/identity/foreign-directories.ts'
@@ -50,7 +51,6 @@ import {
   diskFinding,
   type Finding,
   finding,
-  isLoopback,
   openFilesFinding,
   portFinding,
   versionFinding,
@@ -227,14 +227,14 @@ function httpNodesOf(settings: Settings | undefined, options: DoctorOptions): UR
   if (settings !== undefined) {
     const url = httpOf(settings)
     // Probes may use plaintext, but credentials do so only on the loopback interface.
-    const isRemote = url !== undefined && !isLoopback(url.hostname.replace(/^\[|\]$/g, ''))
+    const isRemote = url !== undefined && !isLoopbackHost(url.hostname)
     if (isRemote && settings.text('http.tls') === 'node') url.protocol = 'https:'
     return [url ?? []].flat()
   }
   return (options.bootstrap ?? DEFAULT_BOOTSTRAP).split(',').flatMap((address) => {
     const [, host = '', port] = /^(.+):(\d+)$/.exec(address.trim()) ?? []
     const url = `http://${host}:${Number(port) + HTTP_PORT_OFFSET}`
-    return isLoopback(host.replace(/^\[|\]$/g, '')) && URL.canParse(url) ? [new URL(url)] : []
+    return isLoopbackHost(host) && URL.canParse(url) ? [new URL(url)] : []
   })
 }
 
