@@ -8,7 +8,7 @@ import * as zlib from 'node:zlib'
 import { assert } from '../../assert.ts'
 import { asBuffer } from '../../bytes.ts'
 import { ownRequire } from '../../real/modules.ts'
-import { DecompressionError } from './decompression-error.ts'
+import { DecompressionError, tooLarge } from './decompression-error.ts'
 import { isKeptZstdOutput } from './libzstd.ts'
 import { decodeLz4, encodeLz4, fullLz4BlockBytes, isPlainLz4 } from './lz4-frame.ts'
 import * as portable from './portable-blocks.ts'
@@ -163,13 +163,6 @@ export function isReusedOutput(output: Buffer): boolean {
  */
 export function isReadableByAll(codec: Codec, bytes: Uint8Array): boolean {
   return codec !== 'lz4' || isPlainLz4(asBuffer(bytes))
-}
-
-function tooLarge(codec: Codec, limitBytes: number): DecompressionError {
-  return new DecompressionError(
-    'too-large',
-    `${codec}: decompressed size exceeds ${limitBytes} bytes`,
-  )
 }
 
 // gzip

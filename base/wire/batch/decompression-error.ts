@@ -13,3 +13,8 @@ export class DecompressionError extends Error {
     this.fault = fault
   }
 }
+
+export function tooLarge(codec: string, limitBytes: number): DecompressionError {
+  const message = `${codec}: decompressed size exceeds ${limitBytes} bytes`
+  return new DecompressionError('too-large', message)
+}

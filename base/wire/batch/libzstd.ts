@@ -5,7 +5,7 @@
  * Invariant: the result depends only on the input. Every call therefore has a new context, which
  * costs one `malloc`; a reused one would keep a larger window from an earlier frame.
  */
-import { DecompressionError } from './decompression-error.ts'
+import { DecompressionError, tooLarge } from './decompression-error.ts'
 import { libzstdBinary } from './libzstd-binary.ts'
 
 interface Exports {
@@ -109,7 +109,8 @@ class Decoder {
           status = this.#zstd.ZSTD_decompressStream(context, fields + OUTPUT_ADDRESS, fields)
           if (status < 0) throw corrupt(`corrupt data (libzstd error ${-status})`)
           const written = this.#get(OUTPUT_POSITION)
-          if (earlier.length * OUTPUT_BYTES + written > limitBytes) throw tooLarge(limitBytes)
+          if (earlier.length * OUTPUT_BYTES + written > limitBytes)
+            throw tooLarge('zstd', limitBytes)
           if (written < OUTPUT_BYTES) continue
           earlier.push(Buffer.from(this.#output()))
           this.#resetOutput(limitBytes - earlier.length * OUTPUT_BYTES)
@@ -141,8 +142,4 @@ class Decoder {
 
 export function corrupt(what: string): DecompressionError {
   return new DecompressionError('corrupt', `zstd: ${what}`)
-}
-
-export function tooLarge(limitBytes: number): DecompressionError {
-  return new DecompressionError('too-large', `zstd: decompressed size exceeds ${limitBytes} bytes`)
 }

@@ -5,7 +5,7 @@
  * Block and content checksums are skipped, because the record batch has its own CRC. The header
  * checksum is verified, because other readers require it.
  */
-import { DecompressionError } from './decompression-error.ts'
+import { DecompressionError, tooLarge } from './decompression-error.ts'
 import { CORRUPT, decodeLz4Block, NO_SPACE, SLACK_BYTES } from './lz4-block.ts'
 
 const MAGIC = 0x184d2204
@@ -105,7 +105,7 @@ class Decoder {
   #frame(): void {
     const frame = readFrame(this.#bytes, this.#at)
     const start = this.#total
-    if (start + (frame.declaredBytes ?? 0) > this.#limit) throw this.#tooLarge()
+    if (start + (frame.declaredBytes ?? 0) > this.#limit) throw tooLarge('lz4', this.#limit)
     this.#at = frame.blocksAt
     while (this.#block(frame, start));
     if (frame.hasContentChecksum) this.#at += 4
@@ -138,7 +138,7 @@ class Decoder {
   }
 
   #store(block: Buffer): void {
-    if (this.#total + block.length > this.#limit) throw this.#tooLarge()
+    if (this.#total + block.length > this.#limit) throw tooLarge('lz4', this.#limit)
     this.#reserve(block.length)
     this.#total += block.copy(this.#output, this.#total)
   }
@@ -150,7 +150,7 @@ class Decoder {
     const start = Math.min(historyBytes, WINDOW_BYTES)
     const space = this.#output.subarray(this.#total - start)
     const end = decodeLz4Block(block, space, start, start + bytesMax)
-    if (end === NO_SPACE && leftBytes < blockBytesMax) throw this.#tooLarge()
+    if (end === NO_SPACE && leftBytes < blockBytesMax) throw tooLarge('lz4', this.#limit)
     if (end === NO_SPACE || end === CORRUPT) throw corrupt('invalid block')
     this.#total += end - start
   }
@@ -161,13 +161,6 @@ class Decoder {
     this.#output.copy(grown, 0, 0, this.#total)
     this.#output = grown
     if (grown.length <= KEPT_BYTES) kept = grown
-  }
-
-  #tooLarge(): DecompressionError {
-    return new DecompressionError(
-      'too-large',
-      `lz4: decompressed size exceeds ${this.#limit} bytes`,
-    )
   }
 }
 

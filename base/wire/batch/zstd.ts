@@ -2,7 +2,8 @@
  * Zstandard frames (RFC 8878): the checks of their structure, around libzstd's decoder, and an
  * encoder that stores data uncompressed. See docs/internals/decisions/0024-zstd-decoder.md.
  */
-import { corrupt, runLibzstd, tooLarge } from './libzstd.ts'
+import { tooLarge } from './decompression-error.ts'
+import { corrupt, runLibzstd } from './libzstd.ts'
 
 const FRAME_MAGIC = 0xfd2fb528
 const SKIPPABLE_MAGIC = 0x184d2a50
@@ -44,7 +45,7 @@ export function zstdFrames(source: Uint8Array, limitBytes: number): ZstdFrame[] 
     }
   } while (at < source.length)
   if (at > source.length) throw corrupt('truncated frame')
-  if (declaredBytes > limitBytes) throw tooLarge(limitBytes)
+  if (declaredBytes > limitBytes) throw tooLarge('zstd', limitBytes)
   return frames
 }
 
