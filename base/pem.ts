@@ -35,6 +35,10 @@ export function asTrustAnchors(authorities: string): string {
   })
 }
 
+export function pemOf(label: string, der: Buffer): string {
+  return block(label, der.toString('base64')).trimStart()
+}
+
 function parse(pem: string): X509Certificate | undefined {
   try {
     return new X509Certificate(pem)

@@ -3,6 +3,7 @@
  * clusters that have no CA of their own.
  */
 import { createHash, createPublicKey, generateKeyPairSync, sign } from 'node:crypto'
+import { pemOf } from '../pem.ts'
 
 /** A certificate and its private key, in PEM format. */
 export interface MadeCertificate {
@@ -117,9 +118,7 @@ function signed(
     tlv(0xa3, sequence(...extensions)),
   )
   const signature = tlv(0x03, Buffer.of(0), sign('sha256', body, issuer.key))
-  const text = sequence(body, algorithm, signature).toString('base64')
-  const lines = text.match(/.{1,64}/g)!.join('\n')
-  return `-----BEGIN CERTIFICATE-----\n${lines}\n-----END CERTIFICATE-----\n`
+  return pemOf('CERTIFICATE', sequence(body, algorithm, signature))
 }
 
 // DER encoding (tag, length, value)

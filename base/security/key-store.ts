@@ -3,7 +3,7 @@
  * The format is detected from the file's contents.
  */
 import { createHash, createPrivateKey, timingSafeEqual, X509Certificate } from 'node:crypto'
-import { normalizePem } from '../pem.ts'
+import { normalizePem, pemOf } from '../pem.ts'
 import { ownRequire } from '../real/modules.ts'
 import { DerError, itemsOf } from './der.ts'
 
@@ -63,10 +63,14 @@ function asPem({ keys, others }: Entries): KeyStore {
       `it contains several private keys (${names}); keep only the key of this node`,
     )
   }
-  const authorities = others.map(pemOf).join('')
+  const authorities = others.map(certificateText).join('')
   const [own] = keys
   if (own === undefined) return { chain: '', key: '', authorities }
-  return { chain: chainOf(own.chain, others).map(pemOf).join(''), key: own.key, authorities }
+  return {
+    chain: chainOf(own.chain, others).map(certificateText).join(''),
+    key: own.key,
+    authorities,
+  }
 }
 
 /** Builds the certificate chain from issuer names, because PKCS12 does not record it. */
@@ -89,15 +93,7 @@ function ownerOf(key: Buffer, certificates: readonly Buffer[]): Buffer | undefin
   return certificates.find((one) => new X509Certificate(one).checkPrivateKey(own))
 }
 
-const pemOf = (der: Buffer) => asText('CERTIFICATE', der)
-
-function asText(what: string, der: Buffer): string {
-  const lines = der
-    .toString('base64')
-    .match(/.{1,64}/g)!
-    .join('\n')
-  return `-----BEGIN ${what}-----\n${lines}\n-----END ${what}-----\n`
-}
+const certificateText = (der: Buffer) => pemOf('CERTIFICATE', der)
 
 // JKS was Java's default format through Java 8, and no longer changes.
 
@@ -160,7 +156,7 @@ function recoverKey(encrypted: Buffer, password: string): string {
   if (!timingSafeEqual(sha1(secret, key), hidden.subarray(-SHA1_BYTES))) {
     throw new KeyStoreError('the private key password is wrong; set ssl.key.password')
   }
-  return asText('PRIVATE KEY', key)
+  return pemOf('PRIVATE KEY', key)
 }
 
 const asUtf16 = (text: string) => Buffer.from(text, 'utf16le').swap16()
@@ -221,7 +217,7 @@ function readPkcs12(bytes: Buffer, { store = '' }: StorePasswords): Entries {
       const der = derOf(key ? pki.wrapRsaPrivateKey(pki.privateKeyToAsn1(key)) : other!)
       const own = ownerOf(der, certificates)
       const name = attributes.friendlyName?.[0] ?? 'no alias'
-      return { name, key: asText('PRIVATE KEY', der), chain: own === undefined ? [] : [own] }
+      return { name, key: pemOf('PRIVATE KEY', der), chain: own === undefined ? [] : [own] }
     })
   const owned = new Set(keys.flatMap(({ chain }) => chain))
   return { keys, others: certificates.filter((one) => !owned.has(one)) }
