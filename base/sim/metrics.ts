@@ -18,12 +18,8 @@ export class SimMetrics implements Metrics {
     let sum: number | undefined
     this.#families.get(name)?.collect((has, value) => {
       if (!Object.entries(labels).every(([label, wanted]) => has[label] === wanted)) return
-      sum = (sum ?? 0) + (value instanceof Histogram ? total(value) : value)
+      sum = (sum ?? 0) + (value instanceof Histogram ? value.count : value)
     })
     return sum
   }
-}
-
-function total(histogram: Histogram): number {
-  return histogram.counts.reduce((sum, count) => sum + count, 0)
 }
