@@ -1,12 +1,8 @@
 /** The operating system's limit on the file descriptors of this process. */
-import { readFileSync } from 'node:fs'
+import { systemText } from './system-text.ts'
 
 /** Returns the soft limit, or undefined if there is none or the system has no /proc. */
 export function descriptorLimit(): number | undefined {
-  try {
-    const limits = readFileSync('/proc/self/limits', 'latin1')
-    return Number(/^Max open files\s+(\d+)/m.exec(limits)?.[1]) || undefined
-  } catch {
-    return undefined
-  }
+  const limits = systemText('/proc/self/limits') ?? ''
+  return Number(/^Max open files\s+(\d+)/m.exec(limits)?.[1]) || undefined
 }
