@@ -52,7 +52,7 @@ describe('operations/tables', () => {
     const offsets: number[] = []
     for (const group of GROUPS) {
       const one = member(group)
-      offsets.push((await one.join())[0]?.offset ?? -1)
+      offsets.push((await one.committed(await one.join()))[0]?.offset ?? -1)
       await one.close()
     }
     return offsets

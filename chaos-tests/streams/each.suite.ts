@@ -109,7 +109,7 @@ describe('chaos-tests/streams: each', () => {
     await client.send('bills', [['ann', 1]])
     const { cluster } = client
     const member = new GroupMember(cluster, { group: 'bank', topics: ['bills'] })
-    const positions = (await member.join()).map((one) => ({ ...one, offset: 0 }))
+    const positions = (await member.join()).map((one) => ({ ...one, offset: 0, epoch: -1 }))
     const metadata = 'bank-killed'
     await member.commit(positions.map((one) => ({ ...one, metadata })))
     const transactionTimeoutMs = 900_000

@@ -101,7 +101,8 @@ describe('chaos-tests/streams: state', () => {
     await (await summing('cut').start(options())).close()
     const member = new GroupMember(cluster, { group: 'cut', topics: ['cut-numbers'] })
     const transactionalId = 'cut-killed'
-    const positions = (await member.join()).map((one) => ({ ...one, offset: one.offset ?? 0 }))
+    const committed = await member.committed(await member.join())
+    const positions = committed.map((one) => ({ ...one, offset: one.offset ?? 0 }))
     await member.commit(positions.map((one) => ({ ...one, metadata: transactionalId })))
     const producer = { transactionalId, transactionTimeoutMs: 900_000 }
     const killed = new TransactionalProducer(cluster, producer)

@@ -1,8 +1,9 @@
 /** Tests a group member while its coordinator moves, dies, loads or stops responding. */
 import assert from 'node:assert/strict'
-import type { Assignor } from './assignor.ts'
+import type { Assigned, Assignor } from './assignor.ts'
 import type { Cluster } from './cluster.ts'
 import { KafkaError } from './errors.ts'
+import { isAmong } from './group/membership.ts'
 import { GroupMember } from './group-member.ts'
 import { RANGE } from './range-assignor.ts'
 import { FakeCluster } from './testing/brokers/fake-cluster.ts'
@@ -28,7 +29,8 @@ describe('libraries/client/group-member', () => {
     await cluster.close()
   })
 
-  const join = (limitMs = 5000) => fake.world.complete(member.join(), limitMs)
+  const positions = async () => member.committed(await member.join())
+  const join = (limitMs = 5000) => fake.world.complete(positions(), limitMs)
   const place = (partition: number, offset: number) => ({ topic: 'orders', partition, offset })
   const commit = (offset: number, limitMs = 5000) =>
     fake.world.complete(member.commit([place(0, offset)]), limitMs)
@@ -70,6 +72,7 @@ describe('libraries/client/group-member', () => {
   describe('whose assignor is cooperative (KIP-429)', () => {
     const places = [0, 1, 2].map((partition) => ({ topic: 'orders', partition }))
     let share: typeof places
+    let claimed: readonly Assigned[]
     let changes: number
     let one: GroupMember
 
@@ -80,6 +83,10 @@ describe('libraries/client/group-member', () => {
         ...RANGE,
         name: 'lasting',
         isCooperative: true,
+        subscribe: (topics, owned, generation) => {
+          claimed = owned
+          return RANGE.subscribe(topics, owned, generation)
+        },
         assign: (members) => members.map(({ memberId }) => ({ memberId, assigned: share })),
       }
       one = new GroupMember(cluster, {
@@ -93,7 +100,11 @@ describe('libraries/client/group-member', () => {
     })
     afterEach(() => fake.world.complete(one.close(), 5000))
 
-    const kept = async () => (await fake.world.complete(one.join(), 5000)).map((at) => at.isKept)
+    /** Joins, and tells for each assigned partition whether the member has owned it throughout. */
+    const kept = async () => {
+      const assigned = await fake.world.complete(one.join(), 5000)
+      return assigned.map((place) => one.isCooperative && isAmong(claimed, place))
+    }
     const commitOne = (offset: number) => {
       return fake.world.complete(one.commit([place(0, offset)]), 1000)
     }
@@ -107,7 +118,7 @@ describe('libraries/client/group-member', () => {
     }
 
     it('keeps its partitions during a rebalance', async () => {
-      assert.deepEqual(await kept(), [undefined, undefined, undefined])
+      assert.deepEqual(await kept(), [false, false, false])
       share = places.slice(1)
       assert.deepEqual(await kept(), [true, true])
       assert.equal(one.mustRejoin, true, 'others wait for what it gave up')
@@ -127,7 +138,7 @@ describe('libraries/client/group-member', () => {
     it('commits while it waits for the others to join', async () => {
       await kept()
       const open = holdUp()
-      const joined = one.joinOnly()
+      const joined = one.join()
       await fake.world.runFor(100)
       assert.equal(await commitOne(5), true)
       // The rebalance completes before the member learns of it.
@@ -143,7 +154,7 @@ describe('libraries/client/group-member', () => {
     it('leaves while it waits for the others to join', async () => {
       await kept()
       const open = holdUp()
-      const joined = assert.rejects(one.joinOnly(), /UNKNOWN_MEMBER_ID: .*left its group/)
+      const joined = assert.rejects(one.join(), /UNKNOWN_MEMBER_ID: .*left its group/)
       await fake.world.runFor(100)
       await fake.world.complete(one.close(), 100)
       assert.equal(fake.group.members.size, 0)
@@ -164,11 +175,11 @@ describe('libraries/client/group-member', () => {
       await kept()
       assert.equal(one.isCooperative, true)
       fake.group.protocolName = 'range'
-      assert.deepEqual(await kept(), [undefined, undefined, undefined])
+      assert.deepEqual(await kept(), [false, false, false])
       assert.equal(one.lossCount, 1, 'others may have had it at once')
       assert.equal(one.isCooperative, false, 'next time it gives up all first')
       fake.group.protocolName = undefined
-      assert.deepEqual(await kept(), [undefined, undefined, undefined])
+      assert.deepEqual(await kept(), [false, false, false])
       assert.equal(one.lossCount, 1)
       assert.deepEqual(await kept(), [true, true, true])
     })
@@ -214,7 +225,7 @@ describe('libraries/client/group-member', () => {
     assert.equal((await join())[0]!.offset, 9)
     // The same must hold if the coordinator moves between the join and the OffsetFetch.
     fake.group.coordinatorId = 2
-    const joined = member.join()
+    const joined = positions()
     const move = () => {
       if (callsOf('sync').length === 2) fake.group.coordinatorId = 3
       else fake.after(0.1, move)
@@ -264,17 +275,18 @@ describe('libraries/client/group-member', () => {
     assert.equal(fake.group.committed.get('orders/0'), 6)
   })
 
-  it('rejoins if it was removed before fetching its offsets', async () => {
+  it('has no offsets if it was removed before fetching them', async () => {
     fake.group.hasOpenTransaction = true
-    const joined = member.join()
+    const joined = positions()
     fake.after(300, () => {
       fake.group.generation++
     })
     fake.after(1000, () => {
       fake.group.hasOpenTransaction = false
     })
-    assert.equal((await fake.world.complete(joined, 5000)).length, 3)
+    assert.deepEqual(await fake.world.complete(joined, 5000), [])
     assert.equal(member.lossCount, 1)
+    assert.equal((await join()).length, 3)
     assert.equal(member.mustRejoin, false, 'what it was given is its own')
     await commit(5)
     assert.equal(fake.group.committed.get('orders/0'), 5)

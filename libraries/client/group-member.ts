@@ -39,18 +39,13 @@ import { Lease, type LeaseOptions } from './group/lease.ts'
 import { isAmong } from './group/membership.ts'
 import {
   type Commit,
-  type CommittedPosition as Committed,
+  type CommittedPosition,
   commitOnce,
   committedOnce,
   isCoordinatorElsewhere,
 } from './group/offsets.ts'
 import { RANGE } from './range-assignor.ts'
 import { isTransient, persist } from './retry.ts'
-
-export interface CommittedPosition extends Committed {
-  /** Set if this member owned the partition throughout, so it can keep its current position. */
-  readonly isKept?: true
-}
 
 export interface GroupOptions extends LeaseOptions {
   readonly group: string
@@ -194,28 +189,26 @@ export class GroupMember {
   }
 
   /**
-   * Joins the group and returns the assignment with its committed offsets. With a cooperative
-   * assignor, the caller keeps consuming and committing meanwhile, then revokes the partitions that
-   * are not in the result; `mustRejoin` tells whether others are waiting for them. Throws
-   * KafkaError or ClientError.
+   * Joins the group and returns the assignment. With a cooperative assignor, the caller keeps
+   * consuming and committing meanwhile, then revokes the partitions that are not in the result;
+   * `mustRejoin` tells whether others are waiting for them. Throws KafkaError or ClientError.
    */
-  async join(): Promise<CommittedPosition[]> {
-    for (;;) {
-      const { assigned, kept } = await this.#join()
-      const lossCount = this.#lossCount
-      const positions = await persist(this.#cluster, this.#deadlineMs(), () => {
-        return this.#committed(assigned)
-      })
-      if (lossCount === this.#lossCount) {
-        return positions.map((one) => (isAmong(kept, one) ? { ...one, isKept: true } : one))
+  async join(): Promise<readonly Assigned[]> {
+    this.#isJoining = true
+    try {
+      for (;;) {
+        const assigned = await persist(this.#cluster, this.#deadlineMs(), () => this.#joinOnce())
+        if (assigned !== undefined) {
+          this.#take(assigned)
+          this.#joinedMs = this.#cluster.clock.monotonicMs()
+          this.#scheduleHeartbeat(this.#heartbeatMs)
+          return assigned
+        }
+        await this.#cluster.pause(RETRY_MS)
       }
-      await this.#cluster.pause(RETRY_MS)
+    } finally {
+      this.#isJoining = false
     }
-  }
-
-  /** Like `join`, but does not fetch committed offsets, which may have to wait for transactions. */
-  async joinOnly(): Promise<readonly Assigned[]> {
-    return (await this.#join()).assigned
   }
 
   /**
@@ -229,31 +222,10 @@ export class GroupMember {
     })
   }
 
-  async #join(): Promise<{ readonly assigned: Assigned[]; readonly kept: readonly Assigned[] }> {
-    this.#isJoining = true
-    try {
-      for (;;) {
-        const assigned = await persist(this.#cluster, this.#deadlineMs(), () => this.#joinOnce())
-        if (assigned !== undefined) {
-          const kept = this.#take(assigned)
-          this.#joinedMs = this.#cluster.clock.monotonicMs()
-          this.#scheduleHeartbeat(this.#heartbeatMs)
-          return { assigned, kept }
-        }
-        await this.#cluster.pause(RETRY_MS)
-      }
-    } finally {
-      this.#isJoining = false
-    }
-  }
-
-  /** Stores a new assignment and returns the partitions retained from the previous one. */
-  #take(assigned: readonly Assigned[]): Assigned[] {
-    const before = this.isCooperative ? this.#owned : []
-    const kept = before.filter((one) => isAmong(assigned, one))
+  /** Stores a new assignment. Revoking partitions takes another rebalance. */
+  #take(assigned: readonly Assigned[]): void {
+    this.#mustRejoin = this.isCooperative && this.#owned.some((one) => !isAmong(assigned, one))
     this.#owned = assigned
-    this.#mustRejoin = kept.length < before.length
-    return kept
   }
 
   /** Called when the topics' partitions change. The group leader then triggers a rebalance. */

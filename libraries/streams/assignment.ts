@@ -6,7 +6,7 @@
  */
 import { within } from '../../base/clock.ts'
 import type { Holder } from '../client/group/membership.ts'
-import type { CommittedPosition } from '../client/group-member.ts'
+import type { CommittedPosition } from '../client/group/offsets.ts'
 import { AGAIN_MS, type CommitListener, CommitLoop } from './commit-loop.ts'
 import { logRecreated } from './error-messages.ts'
 import { Fetcher } from './fetcher.ts'

@@ -1,7 +1,8 @@
 /** A consumer group member that joins, consumes, commits and sometimes leaves. */
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { Fetcher } from '../../../libraries/client/fetcher.ts'
-import { type CommittedPosition, GroupMember } from '../../../libraries/client/group-member.ts'
+import type { CommittedPosition } from '../../../libraries/client/group/offsets.ts'
+import { GroupMember } from '../../../libraries/client/group-member.ts'
 import type { Commit } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'
 import { COOPERATIVE } from './cooperative-assignor.ts'
@@ -65,7 +66,7 @@ async function live(
     let joinedMs = startMs
     let joinedLossCount = lossCount
     // A cooperative member keeps reading during the join, and may see its result much later.
-    const joining = member.join().finally(() => {
+    const joining = positionsAfterJoin(context, member).finally(() => {
       joinedMs = recorder.nowMs
       joinedLossCount = member.lossCount
     })
@@ -99,7 +100,9 @@ async function live(
     if (member.mustRejoin) await commitRevoked(context, spec, { member, before, assignment })
     reading = new Reading(context, session, consumer)
     await reading.assign(
-      assignment.map((one) => (one.isKept === true ? (findPartition(before, one) ?? one) : one)),
+      assignment.map((one) =>
+        spec.isCooperative === true ? (findPartition(before, one) ?? one) : one,
+      ),
     )
     while (!member.mustRejoin && !context.isOver) {
       if (!(await reading.poll())) await context.pause(100)
@@ -108,6 +111,16 @@ async function live(
       if (random.chance(spec.commitChance)) await commit(context, spec, member, reading.places)
       if (random.chance(spec.leaveChance)) return
     }
+  }
+}
+
+/** Joins again if the member is removed while it waits for its committed offsets. */
+async function positionsAfterJoin(context: ClientContext, member: GroupMember) {
+  for (; ; await context.pause(50)) {
+    const assigned = await member.join()
+    const { lossCount } = member
+    const positions = await member.committed(assigned)
+    if (lossCount === member.lossCount) return positions
   }
 }
 

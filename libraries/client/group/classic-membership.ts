@@ -126,7 +126,7 @@ export class ClassicMembership implements Membership {
       this.#assignment = []
       await this.#holder.release(all)
     }
-    const assigned = await this.member.joinOnly()
+    const assigned = await this.member.join()
     if (this.#isLost) this.#lose()
     const before = this.#assignment
     this.#assignment = assigned
