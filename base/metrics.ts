@@ -52,6 +52,3 @@ export interface Metrics {
   /** Registers a family under a unique name, and returns a function that unregisters it. */
   register(family: MetricFamily): () => void
 }
-
-/** A no-op registry for code that is never scraped, such as simulations and tools. */
-export const UNSCRAPED: Metrics = { register: () => () => {} }

@@ -7,7 +7,6 @@ import type { Clock } from './clock.ts'
 import type { Disk } from './disk.ts'
 import type { KvStores } from './kv.ts'
 import type { Logger } from './logger.ts'
-import type { Metrics } from './metrics.ts'
 import type { Network } from './network.ts'
 import type { ObjectStore, StoreLocation } from './object-store.ts'
 import type { Random } from './random.ts'
@@ -23,7 +22,6 @@ export interface World {
   readonly network: Network
   readonly rpc: Rpc
   readonly logger: Logger
-  readonly metrics: Metrics
   /** Without them, all batches are validated on the event loop. */
   readonly workers?: Workers | undefined
   /** Returns a network for connections to another cluster. Without it, `network` is used. */

@@ -3,7 +3,6 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { SILENT } from '../base/logger.ts'
-import { UNSCRAPED } from '../base/metrics.ts'
 import { realClock } from '../base/real/clock.ts'
 import { PrometheusMetrics } from '../base/real/exposition.ts'
 import { realWorld } from '../base/real/world.ts'
@@ -58,7 +57,6 @@ const COUNTED = new RegExp(
 
 const world = realWorld({
   logger: SILENT,
-  metrics: UNSCRAPED,
   rpc: new GrpcRpc({ clock: realClock }),
 })
 

@@ -8,7 +8,6 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { SILENT } from '../base/logger.ts'
-import { UNSCRAPED } from '../base/metrics.ts'
 import { realClock } from '../base/real/clock.ts'
 import { realWorld } from '../base/real/world.ts'
 import { SimRandom } from '../base/sim/random.ts'
@@ -140,7 +139,7 @@ describe('a node whose clients ask what they like', () => {
 
   it('responds to random requests and stays healthy', async () => {
     const rpc = new GrpcRpc({ clock: realClock })
-    const world = realWorld({ logger: SILENT, metrics: UNSCRAPED, rpc })
+    const world = realWorld({ logger: SILENT, rpc })
     let fault: unknown
     const node = await Node.start(world, nodeSettings({ 'log.dirs': directory }), (error) => {
       fault = error

@@ -3,7 +3,6 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { SILENT } from '../base/logger.ts'
-import { UNSCRAPED } from '../base/metrics.ts'
 import { realClock } from '../base/real/clock.ts'
 import { realWorld } from '../base/real/world.ts'
 import { nodeSettings } from '../kafka/config/testing/node-settings.ts'
@@ -15,7 +14,7 @@ import { GrpcRpc } from '../proto/rpc.ts'
 import { Node } from './node.ts'
 
 const rpc = new GrpcRpc({ clock: realClock })
-const world = realWorld({ logger: SILENT, metrics: UNSCRAPED, rpc })
+const world = realWorld({ logger: SILENT, rpc })
 const onFatal = (error: unknown) => {
   throw error
 }

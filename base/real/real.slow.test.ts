@@ -8,7 +8,6 @@ import { join } from 'node:path'
 import { CorruptionError, isShortage, StorageError, UserError } from '../errors.ts'
 import type { Kv } from '../kv.ts'
 import { SILENT } from '../logger.ts'
-import { UNSCRAPED } from '../metrics.ts'
 import { SimRandom } from '../sim/random.ts'
 import { SimWorld } from '../sim/world.ts'
 import { skipWithoutIpv6 } from '../testing/ipv6.ts'
@@ -345,7 +344,7 @@ describe('base/real', () => {
 
   it('injects no faults in production', () => {
     const { rpc } = new SimWorld(1).host('a').world
-    const world = realWorld({ logger: SILENT, metrics: UNSCRAPED, rpc })
+    const world = realWorld({ logger: SILENT, rpc })
     for (let i = 0; i < 100; i++) assert.equal(world.maybe('anything'), false)
   })
 })

@@ -1,7 +1,6 @@
 /** The production implementation of `World`. */
 import { readFile } from 'node:fs/promises'
 import type { Logger } from '../logger.ts'
-import type { Metrics } from '../metrics.ts'
 import type { Network } from '../network.ts'
 import type { Rpc } from '../rpc.ts'
 import type { World } from '../world.ts'
@@ -19,7 +18,6 @@ import { trackAllocation, tuneCollector } from './young.ts'
 /** The composition root creates the options from the node's configuration. */
 export function realWorld(options: {
   readonly logger: Logger
-  readonly metrics: Metrics
   readonly rpc: Rpc
   /** A network configured for TLS, if any listener needs it. */
   readonly network?: Network
@@ -34,7 +32,6 @@ export function realWorld(options: {
     network: options.network ?? realNetwork,
     rpc: options.rpc,
     logger: options.logger,
-    metrics: options.metrics,
     maybe: () => false,
     trackAllocation,
     descriptorLimit,

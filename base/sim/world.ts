@@ -11,7 +11,6 @@ import { SimDisk } from './disk.ts'
 import { type SimKvCopy, SimKvStores } from './kv.ts'
 import { SimLogger, type SimLogLine } from './logger.ts'
 import { Links, Machine, type ProcessEnd, SimProcess } from './machine.ts'
-import { SimMetrics } from './metrics.ts'
 import { Fabric, SimNetwork } from './network.ts'
 import { SimBucket } from './object-store.ts'
 import { SimRandom } from './random.ts'
@@ -51,7 +50,6 @@ export interface SimWorldOptions {
 /** The `World` of a process on a simulated machine. */
 export interface SimNodeWorld extends World {
   readonly clock: SimClock
-  readonly metrics: SimMetrics
 }
 
 export class SimWorld {
@@ -229,7 +227,6 @@ export class SimHost {
       network: new SimNetwork(this.#deps.fabric, process),
       rpc: new SimRpc(this.#deps.rpc, process),
       logger: new SimLogger(() => this.#deps.scheduler.nowMs, {}, this.logLines),
-      metrics: new SimMetrics(),
       maybe: (name) => this.#deps.maybes.ask(name, maybes),
       sizeDivisor: this.#deps.sizeDivisor,
       workers: this.#deps.workers?.(clock, random.split('workers')),

@@ -4,7 +4,6 @@ import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createSecureContext } from 'node:tls'
 import { pathToFileURL } from 'node:url'
-import { UNSCRAPED } from '../../base/metrics.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { realWorld } from '../../base/real/world.ts'
 import { makeAuthority, makeCertificate } from '../../base/security/certificate-maker.ts'
@@ -78,7 +77,7 @@ describe('chaos-tests/streams: client certificates and OAUTHBEARER', () => {
     const settings = loadSettings({ flags, profile: 'test' })
     const logger = new SimLogger()
     const { rpc, network } = transportsOf(settings, logger)
-    const world = realWorld({ logger, metrics: UNSCRAPED, rpc, network: network! })
+    const world = realWorld({ logger, rpc, network: network! })
     node = await Node.start(world, settings, (error) => assert.ifError(error))
     const [first, second] = node.endpoints
     mutualTls = `${HOST}:${first!.port}`

@@ -77,7 +77,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   const cuts = new CutList(cutsFileOf(file))
   const links = profile === 'dev' ? new CutRpc(rpc, (address) => cuts.has(address)) : rpc
   const world = {
-    ...realWorld({ logger, metrics, rpc: links, ...(network && { network }) }),
+    ...realWorld({ logger, rpc: links, ...(network && { network }) }),
     workers: new ThreadPool(logger, new URL(WORKER_SCRIPT, import.meta.url)),
     isHeapFull: watchHeap(heapLimitBytes()),
     certificateEndsMs,

@@ -7,7 +7,6 @@ import net from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import tls from 'node:tls'
-import { UNSCRAPED } from '../../base/metrics.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { RealNetwork } from '../../base/real/network.ts'
 import { realWorld } from '../../base/real/world.ts'
@@ -94,7 +93,7 @@ describe('cli/server/transports', () => {
     const logger = new SimLogger()
     transports = transportsOf(settings, logger)
     const { rpc, network } = transports
-    const world = realWorld({ logger, metrics: UNSCRAPED, rpc, network: network! })
+    const world = realWorld({ logger, rpc, network: network! })
     node = await Node.start(world, settings, (error) => assert.ifError(error))
     return node.endpoints.map(({ port }) => port)
   }

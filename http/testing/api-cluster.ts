@@ -47,11 +47,10 @@ export async function startApiCluster(
   const ports = await freePorts(count)
   const kafkaPorts = await freePorts(count)
   const voters = ports.slice(0, VOTERS_MAX).map((port, at) => `${at + 1}@127.0.0.1:${port}`)
-  const worldOf = (metrics: PrometheusMetrics) =>
-    realWorld({ logger, metrics, rpc: new GrpcRpc({ clock: realClock }) })
+  const worldOf = () => realWorld({ logger, rpc: new GrpcRpc({ clock: realClock }) })
   const nodes = await Promise.all(
     ports.map((port, at) =>
-      startNode(worldOf, {
+      startNode(worldOf(), {
         'node.id': String(at + 1),
         'process.roles': at < VOTERS_MAX ? 'broker,controller' : 'broker',
         listeners: `PLAINTEXT://127.0.0.1:${kafkaPorts[at]},CONTROLLER://127.0.0.1:${port}`,
@@ -64,7 +63,7 @@ export async function startApiCluster(
     ),
   )
   const clients: Cluster[] = []
-  const world = worldOf(new PrometheusMetrics(realClock, { hasProcess: false }))
+  const world = worldOf()
   return {
     nodes,
     log,
@@ -86,12 +85,8 @@ export async function startApiCluster(
   }
 }
 
-async function startNode(
-  worldOf: (metrics: PrometheusMetrics) => World,
-  flags: Readonly<Record<string, string>>,
-): Promise<ApiNode> {
+async function startNode(world: World, flags: Readonly<Record<string, string>>): Promise<ApiNode> {
   const metrics = new PrometheusMetrics(realClock, { hasProcess: false })
-  const world = worldOf(metrics)
   const node = await Node.start(world, nodeSettings(flags), (error) => {
     throw error
   })
