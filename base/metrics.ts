@@ -49,6 +49,6 @@ export interface MetricFamily {
 export type Collection = void | Generator<void>
 
 export interface Metrics {
-  /** Registers a family under a unique name, and returns a function that unregisters it. */
-  register(family: MetricFamily): () => void
+  /** Registers a family under a unique name. */
+  register(family: MetricFamily): void
 }

@@ -66,7 +66,7 @@ export class PrometheusMetrics implements Metrics {
     this.#hasProcess = options.hasProcess
   }
 
-  register(family: MetricFamily): () => void {
+  register(family: MetricFamily): void {
     assert(!this.#families.has(family.name), `${family.name} is registered once`)
     assert(/^[a-z][a-z0-9_]*$/.test(family.name), 'a metric name is lowercase snake_case')
     assert(
@@ -74,7 +74,6 @@ export class PrometheusMetrics implements Metrics {
       `${family.name}: counters, and only counters, end in _total`,
     )
     this.#families.set(family.name, family)
-    return () => this.#families.delete(family.name)
   }
 
   /** Renders the whole response as a list of chunks. */

@@ -56,14 +56,11 @@ export function metricsSuite(name: string, start: () => MetricsUnderTest): void 
       assert.match(text, /^test_seconds_count\{kind="a"\} 5$/m)
     })
 
-    it('rejects a duplicate name until it is unregistered', async () => {
+    it('rejects a duplicate name', async () => {
       const { metrics, scrape } = start()
-      const unregister = metrics.register(gauge('test_depth', () => 1))
+      metrics.register(gauge('test_depth', () => 1))
       assert.throws(() => metrics.register(gauge('test_depth', () => 2)))
-      unregister()
-      assert.ok(!(await scrape()).includes('test_depth'))
-      metrics.register(gauge('test_depth', () => 2))
-      assert.match(await scrape(), /^test_depth 2$/m)
+      assert.match(await scrape(), /^test_depth 1$/m)
     })
 
     it('escapes label values', async () => {
