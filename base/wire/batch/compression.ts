@@ -33,12 +33,10 @@ interface Lz4 {
 
 /** The zstd functions of Node 22.15 and later, which the Node 20 type definitions lack. */
 interface ZlibWithZstd {
-  zstdCompressSync?: (bytes: Uint8Array, options?: { params?: Record<number, number> }) => Buffer
+  zstdCompressSync?: (bytes: Uint8Array) => Buffer
   zstdDecompressSync?: (bytes: Uint8Array, options: { maxOutputLength: number }) => Buffer
 }
 
-/** The ID of the zstd parameter ZSTD_c_compressionLevel. */
-const ZSTD_LEVEL_PARAMETER = 100
 
 // The native codecs are loaded on first use, which saves memory and startup time.
 let snappyModule: Snappy | undefined
@@ -88,20 +86,19 @@ export function canCompress(codec: Codec): boolean {
   return codec !== 'zstd' || (zlib as ZlibWithZstd).zstdCompressSync !== undefined
 }
 
-/** `level` applies to gzip (1 to 9), and to zstd where Node supports it (1 to 22). */
-export function compress(codec: Codec, bytes: Uint8Array, level?: number): Buffer {
+export function compress(codec: Codec, bytes: Uint8Array): Buffer {
   switch (codec) {
     case 'none':
       return asBuffer(bytes)
     case 'gzip':
-      return encodeGzip(bytes, level)
+      return encodeGzip(bytes)
     case 'snappy':
       return encodeXerial(bytes)
     case 'lz4':
       // The codec puts the uncompressed size in four bytes before each block.
       return encodeLz4(asBuffer(bytes), (block) => lz4().compressSync(block).subarray(4))
     case 'zstd':
-      return encodeZstd(bytes, level)
+      return encodeZstd(bytes)
   }
 }
 
@@ -178,9 +175,8 @@ const GZIP_SHORT_BYTES = 4000
 /** Smaller tables for short inputs. Allocating zlib's default 256 KB would dominate the cost. */
 const SHORT_GZIP: zlib.ZlibOptions = { memLevel: 6, windowBits: 13, chunkSize: 5 * 1024 }
 
-function encodeGzip(bytes: Uint8Array, level: number | undefined): Buffer {
-  const tables = bytes.length <= GZIP_SHORT_BYTES ? SHORT_GZIP : {}
-  return zlib.gzipSync(bytes, level === undefined ? tables : { ...tables, level })
+function encodeGzip(bytes: Uint8Array): Buffer {
+  return zlib.gzipSync(bytes, bytes.length <= GZIP_SHORT_BYTES ? SHORT_GZIP : {})
 }
 
 /** The last four bytes hold the uncompressed size of the last gzip member. */
@@ -298,11 +294,10 @@ function uncompressSnappy(block: Buffer): Buffer {
 
 // zstd
 
-function encodeZstd(bytes: Uint8Array, level: number | undefined): Buffer {
+function encodeZstd(bytes: Uint8Array): Buffer {
   const { zstdCompressSync } = zlib as ZlibWithZstd
   if (zstdCompressSync === undefined) return storeZstd(bytes)
-  if (level === undefined) return zstdCompressSync(bytes)
-  return zstdCompressSync(bytes, { params: { [ZSTD_LEVEL_PARAMETER]: level } })
+  return zstdCompressSync(bytes)
 }
 
 /**
