@@ -16,7 +16,6 @@ import {
   string,
   struct,
   uint16,
-  uint32,
   uuid,
   type Written,
   ZERO_UUID,
@@ -120,9 +119,9 @@ describe('codecs', () => {
   })
 
   it('round-trip each numeric type', () => {
-    const schema = struct({ a: uint16(), b: uint32(), c: float64(), d: bool(), e: int64() })
+    const schema = struct({ a: uint16(), c: float64(), d: bool(), e: int64() })
     const codec = compile(schema, { version: 0, isFlexible: false })
-    const value = { a: 65535, b: 4294967295, c: -0.25, d: true, e: -(2 ** 53) + 1 }
+    const value = { a: 65535, c: -0.25, d: true, e: -(2 ** 53) + 1 }
     assert.deepEqual(codec.decode(codec.encode(value)), value)
   })
 })

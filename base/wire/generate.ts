@@ -41,7 +41,6 @@ const FIXED_SIZES: Partial<Record<Field['kind'], number>> = {
   int16: 2,
   uint16: 2,
   int32: 4,
-  uint32: 4,
   int64: 8,
   float64: 8,
   uuid: 16,

@@ -119,10 +119,6 @@ export class Reader {
     return (buffer[at]! << 24) | (buffer[at + 1]! << 16) | (buffer[at + 2]! << 8) | buffer[at + 3]!
   }
 
-  uint32(): number {
-    return this.int32() >>> 0
-  }
-
   int64(): number {
     const high = this.int32()
     const low = this.int32() >>> 0

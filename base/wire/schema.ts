@@ -41,7 +41,6 @@ export type Kind =
   | 'int16'
   | 'uint16'
   | 'int32'
-  | 'uint32'
   | 'int64'
   | 'float64'
   | 'uuid'
@@ -112,7 +111,6 @@ export const int8 = simple<number>('int8')
 export const int16 = simple<number>('int16')
 export const uint16 = simple<number>('uint16')
 export const int32 = simple<number>('int32')
-export const uint32 = simple<number>('uint32')
 /** A safe integer. See `saturates`, and `CompileOptions.isLossless` for all 64 bits as a bigint. */
 export const int64 = <const O extends Options<number | bigint>>(
   options?: O,

@@ -75,11 +75,6 @@ export class Writer {
     this.#put32(value)
   }
 
-  uint32(value: number): void {
-    if (value >>> 0 !== value) mismatch('uint32', value)
-    this.#put32(value)
-  }
-
   #put32(value: number): void {
     this.reserve(4)
     const at = this.position

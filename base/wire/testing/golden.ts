@@ -23,7 +23,6 @@ import {
   string,
   struct,
   uint16,
-  uint32,
   uuid,
   ZERO_UUID,
 } from '../schema.ts'
@@ -72,7 +71,6 @@ const SCALARS: Record<string, (options: Options<never>) => Field> = {
   int16,
   uint16,
   int32,
-  uint32,
   int64,
   float64,
   uuid,

@@ -192,7 +192,6 @@ export class Fuzzer {
       case 'int64':
         return random.below(4) === 0 ? this.#safeInteger() : this.#pick(INTEGERS)
       case 'uint16':
-      case 'uint32':
         return Math.abs(this.#pick(INTEGERS))
       case 'int8':
       case 'int16':
