@@ -19,8 +19,6 @@ export interface Connection {
   /** The peer's 'host:port', for logs. */
   readonly remote: string
   readonly remoteAddress: string
-  /** The local port to which the peer connected. */
-  readonly localPort: number
   /** The peer's certificate in DER format, if it presented a trusted one. */
   readonly certificate?: Buffer | undefined
   /** True if the connection has been through `ListenOptions.beforeHandshake`. */

@@ -17,17 +17,15 @@ const KEEP_ALIVE_AFTER_MS = 60_000
 class RealConnection implements Connection {
   readonly remote: string
   readonly remoteAddress: string
-  readonly localPort: number
   readonly certificate: Buffer | undefined
   wasPending = false
   readonly #socket: net.Socket
   #error: Error | undefined
 
-  constructor(socket: net.Socket, peer: { address: string; port: number; localPort: number }) {
+  constructor(socket: net.Socket, peer: { address: string; port: number }) {
     this.#socket = socket
     this.remoteAddress = peer.address
     this.remote = hostPort({ host: peer.address, port: peer.port })
-    this.localPort = peer.localPort
     this.certificate = certificateOf(socket)
     socket.setNoDelay(true)
     socket.setKeepAlive(true, KEEP_ALIVE_AFTER_MS)
@@ -143,8 +141,8 @@ export class RealNetwork implements Network {
       socket.once(client === undefined ? 'connect' : 'secureConnect', () => {
         clearTimeout(timer)
         socket.removeListener('error', failed)
-        const { remoteAddress = host, localPort = 0 } = socket
-        const connection = new RealConnection(socket, { address: remoteAddress, port, localPort })
+        const { remoteAddress = host } = socket
+        const connection = new RealConnection(socket, { address: remoteAddress, port })
         receiver = handler(connection)
         connection.attach(receiver)
         resolve(connection)
@@ -167,7 +165,7 @@ export class RealNetwork implements Network {
 
   #accepted(accepted: net.Socket, accept: Accept, receives: ReceiveMode, wasPending = false): void {
     accepted.on('error', () => {})
-    const { remoteAddress: seen, remotePort: port, localPort } = accepted
+    const { remoteAddress: seen, remotePort: port } = accepted
     // The peer has already disconnected.
     if (seen === undefined || port === undefined) return void accepted.destroy()
     const address = peerAddress(seen)
@@ -175,7 +173,7 @@ export class RealNetwork implements Network {
     const onBytes: OnBytes = (slab, start, end) => handler?.onBytes(slab, start, end)
     const bytesMax = () => (handler === undefined ? 0 : (handler.readBytesMax ?? Infinity))
     const socket = receiveFrom(accepted, receives, onBytes, bytesMax)
-    const connection = new RealConnection(socket, { address, port, localPort: localPort ?? 0 })
+    const connection = new RealConnection(socket, { address, port })
     connection.wasPending = wasPending
     handler = accept(connection)
     connection.attach(handler)

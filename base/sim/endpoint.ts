@@ -28,7 +28,6 @@ interface EndpointFabric {
 }
 
 export class Endpoint implements Connection {
-  readonly localPort: number
   remote = ''
   remoteAddress = ''
   readonly #fabric: EndpointFabric
@@ -51,10 +50,9 @@ export class Endpoint implements Connection {
   #isDelivering = false
   readonly #forget: () => void
 
-  constructor(fabric: EndpointFabric, process: SimProcess, localPort: number) {
+  constructor(fabric: EndpointFabric, process: SimProcess) {
     this.#fabric = fabric
     this.#process = process
-    this.localPort = localPort
     this.#forget = process.atEnd((how) => this.#processEnded(how))
     fabric.endpoints.add(this)
   }

@@ -184,8 +184,8 @@ class Attempt {
       this.#after(backUs, 'connect', () => this.#fail('ECONNREFUSED'))
       return
     }
-    const client = new Endpoint(this.#fabric, this.#process, port)
-    const server = new Endpoint(this.#fabric, listener.process, port)
+    const client = new Endpoint(this.#fabric, this.#process)
+    const server = new Endpoint(this.#fabric, listener.process)
     client.join(server, port)
     server.join(client, this.#fabric.freePort())
     listener.process.run(() => server.start(listener.accept(server)))

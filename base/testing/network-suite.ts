@@ -108,13 +108,12 @@ type MakePair = () => Promise<Pair>
 
 function bytesTests(deps: () => NetworkUnderTest, pair: MakePair): void {
   it('carries bytes both ways, in order', async () => {
-    const { client, server, listener } = await pair()
+    const { client, server } = await pair()
     client.connection?.write([Buffer.from('he'), Buffer.from('llo')])
     client.connection?.write([Buffer.from(' there')])
     server.connection?.write([])
     server.connection?.write([Buffer.from('hi')])
     await deps().until(() => client.text === 'hi' && server.text === 'hello there')
-    assert.equal(server.connection?.localPort, listener.port)
     assert.match(server.connection?.remote ?? '', /:\d+$/)
     assert.ok((server.connection?.remoteAddress.length ?? 0) > 0)
   })

@@ -30,14 +30,12 @@ export abstract class WrappedNetwork implements Network {
 export class WrappedConnection implements Connection {
   readonly remote: string
   readonly remoteAddress: string
-  readonly localPort: number
   readonly #connection: Connection
 
   constructor(connection: Connection) {
     this.#connection = connection
     this.remote = connection.remote
     this.remoteAddress = connection.remoteAddress
-    this.localPort = connection.localPort
   }
 
   write(buffers: readonly Uint8Array[]): void {

@@ -44,7 +44,6 @@ export function exchange(deps: ExchangeDeps, user: Subject, frame: Buffer): Prom
   const connection: Connection = {
     remote: `${user.host} (HTTP)`,
     remoteAddress: user.host,
-    localPort: 0,
     // Bypass the connection creation rate limits, which would otherwise count every relayed
     // request as a new connection.
     wasPending: true,

@@ -11,7 +11,6 @@ import type {
 export class FakeConnection implements Connection {
   readonly remote: string
   readonly remoteAddress: string
-  readonly localPort = 9092
   readonly certificate: Buffer | undefined
   handler: ConnectionHandler | undefined
   isPaused = false
