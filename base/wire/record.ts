@@ -30,7 +30,6 @@ export interface RecordDefinition<S extends Struct> {
 export interface RecordType<S extends Struct = Struct> extends RecordDefinition<S> {
   /** The type ID, or -1 if the record has none. */
   readonly id: number
-  readonly codec: (version: number) => Codec<Infer<S>, Written<S>>
   /** Encodes a record with its prefix. `version` defaults to the latest. */
   encode(value: Written<S>, version?: number): Buffer
   /** Decodes a record with its prefix. Throws `WireError`, including for an unknown version. */
@@ -55,7 +54,6 @@ export function defineRecord<S extends Struct>(definition: RecordDefinition<S>):
   return {
     ...definition,
     id,
-    codec,
     encode(value, version = versions[1]) {
       const writer = new Writer()
       writePrefix(writer, prefix, id, version)

@@ -26,7 +26,6 @@ export interface FetchFrom {
 export interface FetchResult extends Fetched {
   /** The offset after the last whole batch. If there is none, the end of what may be read. */
   readonly nextOffset: number
-  readonly lastStableOffset: number
 }
 
 /** Follows a change of leader, and waits for the user's quota. Throws HttpError. */
@@ -56,7 +55,7 @@ export function fetchBatches(cluster: UserCluster, from: FetchFrom): Promise<Fet
       const { lastStableOffset, highWatermark, abortedTransactions } = result
       const aborted = [...(abortedTransactions ?? [])]
       const nextOffset = offsetAfter(bytes) ?? (isReadCommitted ? lastStableOffset : highWatermark)
-      return { bytes, aborted, nextOffset, lastStableOffset }
+      return { bytes, aborted, nextOffset }
     }
   })
 }

@@ -23,7 +23,6 @@ import {
   CODEC_MASK,
   CONTROL_BIT,
   crcAt,
-  deleteHorizonAt,
   isControlAt,
   isLogAppendTimeAt,
   isTransactionalAt,
@@ -110,8 +109,6 @@ export interface BatchHeader {
   readonly timestampType: 'CreateTime' | 'LogAppendTime'
   readonly isTransactional: boolean
   readonly isControl: boolean
-  /** The delete horizon (KIP-534), or undefined if compaction has not set one. */
-  readonly deleteHorizonMs: number | undefined
   readonly baseTimestampMs: number
   readonly maxTimestampMs: number
   readonly producerId: number
@@ -243,7 +240,6 @@ export function readBatchHeader(source: Buffer, position: number): BatchHeader {
     timestampType: isLogAppendTimeAt(source, position) ? 'LogAppendTime' : 'CreateTime',
     isTransactional: isTransactionalAt(source, position),
     isControl: isControlAt(source, position),
-    deleteHorizonMs: deleteHorizonAt(source, position),
     baseTimestampMs: baseTimestampAt(source, position),
     maxTimestampMs: maxTimestampAt(source, position),
     producerId: producerIdAt(source, position),

@@ -8,6 +8,7 @@ import {
   BASE_OFFSET_AT,
   BATCH_LENGTH_AT,
   DELETE_HORIZON_BIT,
+  deleteHorizonAt,
 } from '../../../base/wire/batch/batch-layout.ts'
 import { CODECS } from '../../../base/wire/batch/compression.ts'
 import { MemoryLog } from '../testing/cleaner-fixture.ts'
@@ -136,7 +137,7 @@ describe('storage/log/compaction/cleaner', () => {
     assert.deepEqual(valuesOf(log), ['1 b=1', '2 a=null'])
     const batch = log.batches().at(-1)!
     assert.notEqual(batch[ATTRIBUTES_AT + 1]! & DELETE_HORIZON_BIT, 0)
-    assert.equal(log.headers().at(-1)!.deleteHorizonMs, NOW_MS + DAY_MS)
+    assert.equal(deleteHorizonAt(batch, 0), NOW_MS + DAY_MS)
     assert.equal(log.records().at(-1)!.timestampMs, log.timestampOf(2))
 
     log.append(['c', '1'])
@@ -157,7 +158,7 @@ describe('storage/log/compaction/cleaner', () => {
     const before = timestamps()
     await cleaner.clean(log, NOW_MS + 0.75)
     assert.deepEqual(timestamps(), before)
-    assert.equal(log.headers()[0]!.deleteHorizonMs, NOW_MS + DAY_MS)
+    assert.equal(deleteHorizonAt(log.batches()[0]!, 0), NOW_MS + DAY_MS)
   })
 
   it('preserves the LogAppendTime of a batch', async () => {
@@ -184,7 +185,7 @@ describe('storage/log/compaction/cleaner', () => {
     log.roll()
     await cleaner.clean(log, NOW_MS)
     assert.deepEqual(log.markers(), [3])
-    assert.equal(log.headers()[1]!.deleteHorizonMs, NOW_MS + DAY_MS)
+    assert.equal(deleteHorizonAt(log.batches()[1]!, 0), NOW_MS + DAY_MS)
     log.append(['d', '1'])
     log.roll()
     await cleaner.clean(log, NOW_MS + DAY_MS)
