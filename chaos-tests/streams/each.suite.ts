@@ -118,8 +118,8 @@ describe('chaos-tests/streams: each', () => {
     await killed.open()
     killed.begin()
     await killed.send('spent', [{ key: Buffer.from('ann'), value: Buffer.from('666') }])
-    const moved = positions.map((one) => ({ ...one, offset: 1 }))
-    await killed.sendOffsets({ group: 'bank', ...member.identity, metadata }, moved)
+    const moved = positions.map((one) => ({ ...one, offset: 1, metadata }))
+    await killed.sendOffsets({ group: 'bank', ...member.identity }, moved)
     await member.close()
     const bank = app('bank', (t) => {
       const bills = topic('bills', { key: string, value: json<number>() })

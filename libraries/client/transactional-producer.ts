@@ -47,8 +47,6 @@ export interface ReadingMember {
   readonly memberId: string
   readonly generation: number
   readonly instanceId?: string | null
-  /** Stored with the offsets. */
-  readonly metadata?: string
 }
 
 /** The last versions before KIP-890, in which clients add partitions and groups explicitly. */
@@ -190,7 +188,7 @@ export class TransactionalProducer {
       generationIdOrMemberEpoch: member.generation,
       memberId: member.memberId,
       groupInstanceId: member.instanceId ?? null,
-      topics: commitTopicsOf(positions.map((one) => ({ metadata: member.metadata ?? '', ...one }))),
+      topics: commitTopicsOf(positions),
     }
     const link = new CoordinatorLink(this.#cluster, member.group)
     await persist(this.#cluster, this.#deadlineMs(), async () => {
