@@ -60,8 +60,8 @@ import {
   DecompressionError,
   decompressNew,
   isReadableByAll,
-  isReusedOutput,
 } from './compression.ts'
+import { isKeptZstdOutput } from './libzstd.ts'
 import { RecordCursor } from './record-cursor.ts'
 import { renumberRecords } from './records.ts'
 
@@ -476,7 +476,7 @@ class BatchChecker {
     const most = inflatedBytesMax(this.#rules)
     try {
       const records = decompressNew(codec, bytes, most)
-      this.#verdict.inflatedBytes = isReusedOutput(records) ? 0 : records.length
+      this.#verdict.inflatedBytes = isKeptZstdOutput(records) ? 0 : records.length
       this.#verdict.workBytes = CODEC_CALL_BYTES + records.length
       if (isReadableByAll(codec, bytes)) return records
       reject(

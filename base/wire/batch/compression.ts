@@ -9,7 +9,6 @@ import { assert } from '../../assert.ts'
 import { asBuffer } from '../../bytes.ts'
 import { ownRequire } from '../../real/modules.ts'
 import { DecompressionError, tooLarge } from './decompression-error.ts'
-import { isKeptZstdOutput } from './libzstd.ts'
 import { decodeLz4, encodeLz4, fullLz4BlockBytes, isPlainLz4 } from './lz4-frame.ts'
 import * as portable from './portable-blocks.ts'
 import { decodeZstdFrames, storeZstd, withoutChecksum, zstdFrames } from './zstd.ts'
@@ -36,7 +35,6 @@ interface ZlibWithZstd {
   zstdCompressSync?: (bytes: Uint8Array) => Buffer
   zstdDecompressSync?: (bytes: Uint8Array, options: { maxOutputLength: number }) => Buffer
 }
-
 
 // The native codecs are loaded on first use, which saves memory and startup time.
 let snappyModule: Snappy | undefined
@@ -147,11 +145,6 @@ export function estimateExpanded(codec: Codec, bytes: Buffer): number {
     if (!(error instanceof DecompressionError)) throw error
     return 0
   }
-}
-
-/** Whether a result of `decompressNew` leaves nothing to garbage-collect. */
-export function isReusedOutput(output: Buffer): boolean {
-  return isKeptZstdOutput(output)
 }
 
 /**

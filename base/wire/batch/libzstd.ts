@@ -56,6 +56,7 @@ export function runLibzstd(parts: readonly Uint8Array[], limitBytes: number): Bu
   }
 }
 
+/** Whether the output is in the decoder's memory, and so leaves nothing to garbage-collect. */
 export const isKeptZstdOutput = (output: Buffer): boolean => output.buffer === idle?.memory
 
 class Decoder {
