@@ -1,9 +1,9 @@
 /**
  * The client side of SCRAM authentication, in which both sides prove that they hold the credential.
  */
-import { createHmac, timingSafeEqual } from 'node:crypto'
+import { timingSafeEqual } from 'node:crypto'
 import type { ScramMechanism } from './mechanisms.ts'
-import { credentialOf, ITERATIONS_MIN, SCRAM, saltPassword } from './scram.ts'
+import { credentialOf, hmac, ITERATIONS_MIN, SCRAM, saltPassword } from './scram.ts'
 
 export interface Login {
   readonly mechanism: ScramMechanism
@@ -40,7 +40,7 @@ export class ScramKeys {
     if (this.#keys === undefined || this.#derivedFrom !== derivedFrom) {
       this.#derivedFrom = derivedFrom
       this.#keys = saltPassword(mechanism, password, salted).then((key) => {
-        const clientKey = hmacOf(mechanism, key, 'Client Key')
+        const clientKey = hmac(SCRAM[mechanism].hash, key, 'Client Key')
         return { clientKey, ...credentialOf(mechanism, key, salted) }
       })
     }
@@ -79,9 +79,9 @@ export class ScramClient {
     const keys = await this.#keys.of(this.#credentials, { salt, iterations })
     const withoutProof = `c=biws,r=${match[1]}`
     const signed = `${this.#bare()},${text},${withoutProof}`
-    const proof = hmacOf(mechanism, keys.storedKey, signed)
+    const proof = hmac(SCRAM[mechanism].hash, keys.storedKey, signed)
     for (let at = 0; at < proof.length; at++) proof[at] = proof[at]! ^ keys.clientKey[at]!
-    this.#signature = hmacOf(mechanism, keys.serverKey, signed)
+    this.#signature = hmac(SCRAM[mechanism].hash, keys.serverKey, signed)
     return Buffer.from(`${withoutProof},p=${proof.toString('base64')}`)
   }
 
@@ -102,6 +102,3 @@ export class ScramClient {
     return `n=${name},r=${this.#nonce}${extension}`
   }
 }
-
-const hmacOf = (mechanism: ScramMechanism, key: Buffer, text: string): Buffer =>
-  createHmac(SCRAM[mechanism].hash, key).update(text).digest()
