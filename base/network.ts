@@ -67,7 +67,6 @@ export interface PendingConnection extends Pick<Connection, 'remote' | 'remoteAd
 export type CertificateDemand = 'none' | 'requested' | 'required'
 
 export interface Listener {
-  readonly host: string
   readonly port: number
   /** Stops accepting connections. Existing connections stay open. */
   close(): Promise<void>

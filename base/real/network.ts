@@ -108,7 +108,7 @@ export class RealNetwork implements Network {
       server.listen({ ...(host !== '' && { host }), port, backlog: BACKLOG }, () => {
         // Ignore accept errors, such as running out of descriptors. The next accept may succeed.
         server.removeAllListeners('error').on('error', () => {})
-        resolve(new RealListener(server, host))
+        resolve(new RealListener(server))
       })
     })
   }
@@ -181,14 +181,12 @@ export class RealNetwork implements Network {
 }
 
 class RealListener implements Listener {
-  readonly host: string
   readonly port: number
   readonly #server: net.Server
 
-  constructor(server: net.Server, host: string) {
+  constructor(server: net.Server) {
     const address = server.address()
     this.#server = server
-    this.host = host
     this.port = typeof address === 'object' && address !== null ? address.port : 0
   }
 

@@ -101,7 +101,6 @@ export class SimNetwork implements Network {
     const close = () => this.#fabric.removeListener(port, listener)
     const forget = this.#process.atEnd(close)
     return {
-      host,
       port,
       async close() {
         forget()

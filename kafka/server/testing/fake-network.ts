@@ -118,7 +118,7 @@ export class FakeNetwork implements Network {
       this.isListening = false
       return Promise.resolve()
     }
-    return Promise.resolve({ host: options.host, port: options.port, close })
+    return Promise.resolve({ port: options.port, close })
   }
 
   connect(): Promise<Connection> {
