@@ -144,7 +144,6 @@ export interface Advertised extends Address {
 export async function advertisedFindings(
   brokers: readonly Advertised[],
   bootstrapHost: string,
-  timeoutMs = CONNECT_TIMEOUT_MS,
 ): Promise<Finding[]> {
   const owners = new Map<string, number>()
   return Promise.all(
@@ -159,7 +158,7 @@ export async function advertisedFindings(
       if (isLoopbackHost(host) && !isLoopbackHost(bootstrapHost)) {
         return fail(`node ${nodeId} advertises ${address}, which is a loopback address`)
       }
-      const code = await connectError(broker, timeoutMs)
+      const code = await connectError(broker, CONNECT_TIMEOUT_MS)
       if (code === undefined) return finding('advertised', 'ok', `node ${nodeId}: ${address}`)
       return fail(`node ${nodeId} advertises ${address}, ${REASONS[code] ?? `(${code})`}`)
     }),
