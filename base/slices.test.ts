@@ -1,15 +1,18 @@
 import assert from 'node:assert/strict'
+import type { Clock } from './clock.ts'
 import { inBackground } from './slices.ts'
 
 const STEP_MS = 0.05
 const WORK_MS = 100
 
 /** Runs periodic work on an event loop whose other work takes `turnMs` in each turn. */
-async function runBeside(turnMs) {
+async function runBeside(turnMs: number) {
   let nowMs = 0
   let sliceStartMs = 0
   let longestSliceMs = 0
-  const clock = {
+  const clock: Clock = {
+    nowMs: () => assert.fail('Slices read the wall clock'),
+    after: () => assert.fail('Slices set a timer'),
     monotonicMs: () => nowMs,
     soon: (run) =>
       queueMicrotask(() => {
