@@ -40,6 +40,7 @@ export function tailHandler(reader: RecordReader): Handler<'tail'> {
       const pending: OffsetRange[] = []
       const ends = await lookUpOffsets(cluster, lookup)
       for (const [partition, toOffset] of ends) {
+        if (toOffset instanceof HttpError && toOffset.status === 403) throw toOffset
         // An unavailable partition keeps its position until it has a leader again.
         if (toOffset instanceof HttpError) continue
         const initial = partition < first.partitions.length ? toOffset : 0

@@ -54,7 +54,7 @@ describe('http/server: a cluster with users and ACLs', () => {
   })
   after(() => cluster.stop())
 
-  const allowReading = (resourceType: number = RESOURCES.topic) =>
+  const createAcl = (resourceType: number, operation: number, permissionType: number) =>
     client.request(undefined, createAcls, {
       creations: [
         {
@@ -63,11 +63,13 @@ describe('http/server: a cluster with users and ACLs', () => {
           resourcePatternType: PATTERNS.literal,
           principal: 'User:alice',
           host: '127.0.0.1',
-          operation: OPERATIONS.read,
-          permissionType: PERMISSIONS.allow,
+          operation,
+          permissionType,
         },
       ],
     })
+  const allowReading = (resourceType: number = RESOURCES.topic) =>
+    createAcl(resourceType, OPERATIONS.read, PERMISSIONS.allow)
 
   async function logIn(username: string): Promise<ApiClient> {
     const response = await anonymous.open('login', { username, password: `${username}-secret` })
@@ -224,6 +226,11 @@ describe('http/server: a cluster with users and ACLs', () => {
     }
     const removeAcls = () => client.request(1, deleteAcls, { filters: [{ ...names, ...codes }] })
     assert.equal(await endOf(alice, removeAcls), 'TOPIC_AUTHORIZATION_FAILED')
+    await allowReading()
+    // As when a leader learns of a removal first, only the lookup of offsets is rejected.
+    const denyLookups = () => createAcl(RESOURCES.topic, OPERATIONS.describe, PERMISSIONS.deny)
+    assert.equal(await endOf(alice, denyLookups), 'TOPIC_AUTHORIZATION_FAILED')
+    await removeAcls()
     await allowReading()
     const deletions = [{ name: 'alice', mechanism: 2 }]
     const removeUser = () =>
