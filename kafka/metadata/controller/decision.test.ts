@@ -116,7 +116,6 @@ describe('kafka/metadata/controller/decision', () => {
     for (const outcome of await Promise.allSettled([onItsWay, waiting, late])) {
       assert.ok(outcome.status === 'rejected' && outcome.reason instanceof NotLeaderError)
     }
-    assert.equal(decisions.waiting, 0)
     quorum.lead()
     assert.equal(await scheduler.complete(decisions.add(make('a', 4))), 'made at 2')
   })

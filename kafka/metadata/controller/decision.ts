@@ -82,11 +82,6 @@ export class Decisions {
     return this.#deps.quorum.leaderId === this.#deps.nodeId
   }
 
-  /** Number of queued decisions. */
-  get waiting(): number {
-    return this.#waiting.length
-  }
-
   /**
    * Resolves with the response once the records are committed and applied on this node. Urgent
    * decisions go to the front of the queue.
