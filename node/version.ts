@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 
 /** The version in package.json. A test checks that the two match. */
-export const VERSION = '0.6.0'
+export const VERSION = '0.7.0'
 
 /** The commit that this package was built from. Empty if it was built without Git. */
 export const REVISION = readRevision()

@@ -1,5 +1,5 @@
 # Generated from the chart by tools/deploy/write-manifests.ts. Do not edit.
-# Chart 9433855f771139e26257da02f74e17fa0d0d9ebae9fde771c229b1c5f126314c
+# Chart 292404341afd805c4562653e4193baf935319e27cf0852501565468d17fc62ea
 ---
 # Source: odradek/templates/policies.yaml
 apiVersion: policy/v1
@@ -9,7 +9,7 @@ metadata:
   labels:
     app.kubernetes.io/name: odradek
     app.kubernetes.io/instance: odradek
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -24,7 +24,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: odradek
     app.kubernetes.io/name: odradek
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
   name: odradek-operator
 ---
 # Source: odradek/templates/policies.yaml
@@ -35,7 +35,7 @@ metadata:
   labels:
     app.kubernetes.io/name: odradek
     app.kubernetes.io/instance: odradek
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 ---
 # Source: odradek/templates/configmap.yaml
 apiVersion: v1
@@ -45,7 +45,7 @@ metadata:
   labels:
     app.kubernetes.io/name: odradek
     app.kubernetes.io/instance: odradek
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 data:
   shared.properties: |
     listeners=PLAINTEXT://:9092,CONTROLLER://:9093
@@ -82,7 +82,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: odradek
     app.kubernetes.io/name: odradek
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
   name: odradek-operator
 rules:
   - apiGroups: [apps]
@@ -100,7 +100,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: odradek
     app.kubernetes.io/name: odradek
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
   name: odradek-operator
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: odradek-operator }
 subjects:
@@ -115,7 +115,7 @@ metadata:
   labels:
     app.kubernetes.io/name: odradek
     app.kubernetes.io/instance: odradek
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -137,7 +137,7 @@ metadata:
   labels:
     app.kubernetes.io/name: odradek
     app.kubernetes.io/instance: odradek
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 spec:
   selector:
     app.kubernetes.io/name: odradek
@@ -156,7 +156,7 @@ metadata:
   labels:
     app.kubernetes.io/name: odradek
     app.kubernetes.io/instance: odradek
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 spec:
   replicas: 1
   strategy: { type: Recreate }
@@ -193,7 +193,7 @@ spec:
             - kubernetes
             - operate
             - odradek
-            - --values=45b6ff0a1cf1c7b98a1e48708cd37d2600b2ada26ac13aef45fcf163c05da35b
+            - --values=e563ad77a15003779c5d20a2dd2475e1b93ef93d2800ee5e1952998a4d97ee9b
             - --voters=3
             - --storage-size=10Gi
             - --ready-file=/tmp/ready
@@ -206,7 +206,7 @@ spec:
             failureThreshold: 1
             periodSeconds: 2
             timeoutSeconds: 5
-          image: odradek:0.6.0
+          image: odradek:0.7.0
           imagePullPolicy: IfNotPresent
           resources:
             limits:
@@ -236,9 +236,9 @@ metadata:
   labels:
     app.kubernetes.io/name: odradek
     app.kubernetes.io/instance: odradek
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
   annotations:
-    odradek/values: 45b6ff0a1cf1c7b98a1e48708cd37d2600b2ada26ac13aef45fcf163c05da35b
+    odradek/values: e563ad77a15003779c5d20a2dd2475e1b93ef93d2800ee5e1952998a4d97ee9b
     odradek/storage-size: "10Gi"
 spec:
   serviceName: odradek-nodes
@@ -259,10 +259,10 @@ spec:
       labels:
         app.kubernetes.io/name: odradek
         app.kubernetes.io/instance: odradek
-        app.kubernetes.io/version: "0.6.0"
+        app.kubernetes.io/version: "0.7.0"
       annotations:
         kubectl.kubernetes.io/default-container: odradek
-        checksum/config: b49577919e684715225b80a9b7f73462196b58b5bbf7ffecbd661527657bc553
+        checksum/config: a67b79375ba02179b6cb45946b199cec09a821d85ad2c5dd3e64083c38795b13
     spec:
       serviceAccountName: odradek
       automountServiceAccountToken: false
@@ -291,7 +291,7 @@ spec:
       initContainers:
         - name: configure
           command: [sh, -c, "sh /etc/odradek-chart/configure.sh >/etc/odradek/server.properties"]
-          image: odradek:0.6.0
+          image: odradek:0.7.0
           imagePullPolicy: IfNotPresent
           resources:
             limits:
@@ -316,7 +316,7 @@ spec:
             - { name: tmp, mountPath: /tmp }
       containers:
         - name: odradek
-          image: odradek:0.6.0
+          image: odradek:0.7.0
           imagePullPolicy: IfNotPresent
           resources:
             limits:
