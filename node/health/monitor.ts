@@ -71,6 +71,7 @@ export class HealthMonitor {
   readonly #directories: readonly string[]
   readonly #symptoms = new Symptoms()
   #secondsSinceScan = 0
+  #refreshing: Promise<void> | undefined
   readonly #shortages: Shortages
   readonly #placement: PlacementReview
   readonly #lost: LostRecords
@@ -128,8 +129,15 @@ export class HealthMonitor {
     this.#review()
   }
 
-  /** Takes the samples that `report`, `findings` and `warnings` present. */
-  async refresh(): Promise<void> {
+  /** Takes the samples that `report`, `findings` and `warnings` present. Callers share a scan. */
+  refresh(): Promise<void> {
+    this.#refreshing ??= this.#refresh().finally(() => {
+      this.#refreshing = undefined
+    })
+    return this.#refreshing
+  }
+
+  async #refresh(): Promise<void> {
     const { clock, settings, partitions } = this.#deps
     this.#shortages.checkDescriptors()
     await unlessLate(clock, LISTING_MS, this.#lost.listFolders())

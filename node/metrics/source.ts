@@ -42,6 +42,7 @@ export class Source {
   #load = performance.eventLoopUtilization()
   #loadAtMs = Number.NEGATIVE_INFINITY
   #busy = 0
+  #refreshing: Promise<void> | undefined
 
   constructor(node: Node, deps: SourceDeps) {
     this.node = node
@@ -50,8 +51,15 @@ export class Source {
     this.lags = new GroupLags(node, deps.clock)
   }
 
-  /** Takes the samples that the families read. Called before each scrape. */
-  async refresh(): Promise<void> {
+  /** Takes the samples that the families read. Simultaneous scrapes share them. */
+  refresh(): Promise<void> {
+    this.#refreshing ??= this.#refresh().finally(() => {
+      this.#refreshing = undefined
+    })
+    return this.#refreshing
+  }
+
+  async #refresh(): Promise<void> {
     await this.node.health.refresh()
     await (this.level === 'none' ? this.node.census.take() : this.lags.refresh())
     this.replicas = await inBackground(this.clock, ReplicaTotals.of(this.node))
