@@ -1,12 +1,13 @@
 /** Describes the nodes, and decides whether each can be restarted without an outage. */
 import type { Histogram } from '../../base/metrics.ts'
+import { finish } from '../../base/slices.ts'
 import { errorName, NONE } from '../../base/wire/errors.ts'
 import { describeLogDirs } from '../../kafka/api/35-describe-log-dirs.ts'
 import { storedPlan } from '../../kafka/metadata/rebalance/stored-plan.ts'
 import { rebalanceStatus } from '../../libraries/client/admin/rebalance.ts'
 import { quorumState } from '../../libraries/client/admin/replicas.ts'
 import { VERSION } from '../../node/version.ts'
-import type { NodeDetail, NodeSummary, Nodes } from '../api/cluster.ts'
+import type { NodeDetail, Nodes } from '../api/cluster.ts'
 import { expectPermission, HttpError } from '../server/errors.ts'
 import type { Handlers } from '../server/handlers.ts'
 import { adminRequests } from './admin-requests.ts'
@@ -65,7 +66,7 @@ export function nodeHandlers(rates: RateCache, status: NodeQuery<object, NodeSta
         flows.unreachableNodes,
         live.filter((_, at) => reports[at]!.roundTripMs === null),
       )
-      const summaries: NodeSummary[] = nodeSummaries(cluster, { ...flows, unreachableNodes })
+      const summaries = finish(nodeSummaries(cluster, { ...flows, unreachableNodes }))
       const topics = [...cluster.image.topics.values()].map(({ name, partitions }) => {
         return { name, partitions, minIsr: minIsrOf(cluster, name) }
       })

@@ -1,5 +1,6 @@
 /** Derives the health of partitions and the state of nodes from the metadata. */
 
+import { type Steps, walk } from '../../base/slices.ts'
 import { isUnderReplicated } from '../../base/wire/replication-factor.ts'
 import { effectiveValue, topicSetting } from '../../kafka/config/topic-log-config.ts'
 import { statusOf } from '../../kafka/metadata/fitness/status.ts'
@@ -53,22 +54,22 @@ export function placementOf(
 }
 
 /** Counts only the partitions of the topics that the user may describe. */
-export function nodeSummaries(cluster: UserCluster, rates: Rates): NodeSummary[] {
+export function* nodeSummaries(cluster: UserCluster, rates: Rates): Steps<NodeSummary[]> {
   const { image, node, permissions } = cluster
   const voters = node.quorum.voters.map(({ nodeId }) => nodeId)
   const ids = [...new Set([...image.brokers.keys(), ...voters])].sort((a, b) => a - b)
   const loads = new Map(ids.map((id) => [id, { leaders: 0, replicas: 0, records: 0, bytes: 0 }]))
   for (const { name, partitions } of image.topics.values()) {
     if (!permissions.allows('describe', 'topic', name)) continue
-    for (const partition of partitions) {
+    yield* walk(partitions, (partition) => {
       for (const id of partition.replicas) if (loads.has(id)) loads.get(id)!.replicas++
       const load = loads.get(leaderOf(image, partition))
-      if (load === undefined) continue
+      if (load === undefined) return
       const { recordsPerSecond, bytesPerSecond } = rates.of(name, partition)
       load.leaders++
       load.records += recordsPerSecond ?? 0
       load.bytes += bytesPerSecond ?? 0
-    }
+    })
   }
   return ids.map((id) => {
     const broker = image.brokers.get(id)

@@ -36,7 +36,7 @@ export class RateCache {
     if (latest !== undefined && this.#clock.monotonicMs() - latest.atMs < FRESH_MS) {
       return latest.rates
     }
-    const { partitions, history, completeSeconds, unheard } = await this.#node.throughput.read()
+    const { partitions, history, completeSeconds, unheard } = await this.#node.throughput.read(true)
     const known = new Map<string, Rate[]>()
     for (const { topic, partition, recordsPerSecond, bytesPerSecond } of partitions) {
       if (!known.has(topic)) known.set(topic, [])
@@ -48,7 +48,7 @@ export class RateCache {
       // The earlier traffic of a node that is down or has restarted is not known.
       history: history.slice(history.length - completeSeconds),
       unreachableNodes: unheard,
-      // A leader does not report a partition until it has sampled it once.
+      // A leader omits its idle partitions, and those that it has not sampled yet.
       of: (topic, { index, leader }) =>
         known.get(topic)?.[index] ?? (isHeard(leader) ? IDLE : UNKNOWN),
     }

@@ -267,6 +267,7 @@ export interface RelayResponse {
 
 export interface ThroughputRequest {
   readonly hello: Hello | null
+  readonly activeOnly: boolean
 }
 
 export interface ThroughputResponse {

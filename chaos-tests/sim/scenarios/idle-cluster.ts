@@ -1,11 +1,15 @@
-/** A worker thread that measures the steps of an idle cluster, which is scraped. */
+/** A worker thread that measures the steps of an idle cluster, which is scraped and watched. */
 import assert from 'node:assert/strict'
 import { parentPort, workerData } from 'node:worker_threads'
 import { PrometheusMetrics } from '../../../base/real/exposition.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
+import { overviewHandlers } from '../../../http/cluster/overview.ts'
+import { RateCache } from '../../../http/cluster/rates.ts'
+import { UserCluster } from '../../../http/cluster/user-cluster.ts'
 import { startDiagnosis } from '../../../http/health/handlers.ts'
 import type { RecordReader } from '../../../http/records/record-reader.ts'
 import { scrapeHandlers } from '../../../http/scrapes.ts'
+import type { ApiContext } from '../../../http/server/handlers.ts'
 import { ALLOW_ALL, ANONYMOUS } from '../../../kafka/client-permissions.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { measureSteps } from '../observers/step-work.ts'
@@ -64,6 +68,14 @@ function monitor({ running, host: { world } }: SimNode): void {
   void poll()
 }
 
+/** Opens the stream of the console's overview, with fewer partitions than the smallest cluster. */
+function watch({ running, host: { world } }: SimNode): void {
+  const deps = { node: running!, clock: world.clock, throttles: new Map() }
+  const cluster = new UserCluster(deps, { principal: ANONYMOUS, host: '127.0.0.1' })
+  const { live } = overviewHandlers(new RateCache(running!, world.clock))
+  void live!({ partitionsMax: 20 }, { cluster } as ApiContext, async () => {})
+}
+
 /** Writes to one partition, so that the checkpoints keep changing. */
 function trickle(all: Operated): void {
   const client = all.connect()
@@ -81,6 +93,7 @@ await Operated.play(
   async (all) => {
     await fill(all, wanted)
     for (const node of all.cluster.nodes) monitor(node)
+    watch(all.cluster.nodes[0]!)
     await all.make('busy', [1, 2, 3])
     trickle(all)
     await all.runFor(SETTLE_MS)

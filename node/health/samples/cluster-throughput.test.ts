@@ -94,6 +94,14 @@ describe('node/health/samples/cluster-throughput', () => {
     assert.deepEqual(found.unheard, [])
   })
 
+  it('omits idle partitions only for the caller that allows it', async () => {
+    const node = cluster([meterOf(1, { 0: 0 }), meterOf(2, { 1: 50 }), meterOf(3, { 2: 0 })], [])
+    const [active, all] = await Promise.all([node.read(true), node.read()])
+    assert.deepEqual(ratesOf(active), [[1, 2, 50]])
+    assert.equal(all.partitions.length, 3)
+    assert.deepEqual([active.total, active.history], [all.total, all.history])
+  })
+
   it('lists the nodes that did not respond', async () => {
     const meters = [meterOf(1, { 0: 100 }), meterOf(2, { 1: 50 }), meterOf(3, { 2: 7 })]
     const found = await cluster(meters, [3]).read()
@@ -119,7 +127,7 @@ describe('node/health/samples/cluster-throughput', () => {
   })
 
   it('is not reported to nodes of another cluster', async () => {
-    const stranger = { hello: helloOf(selfOf(9, 'another'), 1) }
+    const stranger = { hello: helloOf(selfOf(9, 'another'), 1), activeOnly: false }
     const asked = cluster([meterOf(1, { 0: 1 })], []).answer(throughputRequest.encode(stranger))
     await assert.rejects(asked, (error) => error instanceof RpcError && error.code === 'denied')
   })

@@ -36,12 +36,12 @@ export class ClusterThroughput {
   readonly #deps: ClusterThroughputDeps
   /** For each node, how many samples ago it was last unfenced. */
   readonly #absentSeconds = new Map<number, number>()
-  #inFlight: Promise<ThroughputOfCluster> | undefined
+  readonly #inFlight = new Map<boolean, Promise<ThroughputOfCluster>>()
 
   constructor(deps: ClusterThroughputDeps) {
     this.#deps = deps
-    this.answer = callRoute(deps.self, [throughputRequest, throughputResponse], () =>
-      this.#answer(),
+    this.answer = callRoute(deps.self, [throughputRequest, throughputResponse], ({ activeOnly }) =>
+      this.#answer(activeOnly),
     )
   }
 
@@ -53,16 +53,17 @@ export class ClusterThroughput {
     }
   }
 
-  /** Never rejects. Concurrent calls share one result. */
-  read(): Promise<ThroughputOfCluster> {
-    this.#inFlight ??= this.#read().finally(() => {
-      this.#inFlight = undefined
-    })
-    return this.#inFlight
+  /** Never rejects. Concurrent calls share one result. `activeOnly` may omit idle partitions. */
+  read(activeOnly = false): Promise<ThroughputOfCluster> {
+    const result =
+      this.#inFlight.get(activeOnly) ??
+      this.#read(activeOnly).finally(() => this.#inFlight.delete(activeOnly))
+    this.#inFlight.set(activeOnly, result)
+    return result
   }
 
-  #answer() {
-    const { partitions, history } = this.#deps.meter.read()
+  #answer(activeOnly: boolean) {
+    const { partitions, history } = this.#deps.meter.read(activeOnly)
     return {
       partitions: partitions.map(({ topic, partition, recordsPerSecond, bytesPerSecond }) => {
         return { topic, partition, recordsPerSecond, bytesPerSecond }
@@ -72,7 +73,7 @@ export class ClusterThroughput {
     }
   }
 
-  async #read(): Promise<ThroughputOfCluster> {
+  async #read(activeOnly: boolean): Promise<ThroughputOfCluster> {
     const { self, meter, image } = this.#deps
     const others = [...image().brokers.values()].filter(
       ({ id, isFenced }) => id !== self.nodeId && !isFenced,
@@ -80,12 +81,12 @@ export class ClusterThroughput {
     const unheard: number[] = []
     const responses = await Promise.all(
       others.map(async ({ id }) => {
-        const response = await this.#ask(id)
+        const response = await this.#ask(id, activeOnly)
         if (response === undefined) unheard.push(id)
         return { id, response }
       }),
     )
-    const own = meter.read()
+    const own = meter.read(activeOnly)
     const rates = [...own.partitions]
     const history = own.history.map((entry) => ({ ...entry }))
     let completeSeconds = history.length
@@ -109,9 +110,9 @@ export class ClusterThroughput {
     return { total, partitions, history, completeSeconds, unheard: unheard.sort((a, b) => a - b) }
   }
 
-  #ask(nodeId: number): Promise<ThroughputResponse | undefined> {
+  #ask(nodeId: number, activeOnly: boolean): Promise<ThroughputResponse | undefined> {
     const { self, peer } = this.#deps
-    const request = throughputRequest.encode({ hello: helloOf(self, nodeId) })
+    const request = throughputRequest.encode({ hello: helloOf(self, nodeId), activeOnly })
     return unlessFailed(async () =>
       throughputResponse.decode(
         await peer(nodeId).call(CLUSTER_THROUGHPUT, request, RESPOND_WITHIN_MS),

@@ -78,6 +78,8 @@ class Track {
 export class ThroughputMeter {
   readonly #nodeId: number
   readonly #tracks = new Map<Flow, Track>()
+  /** The tracks whose rates were not 0 in the last sample. */
+  #active = new Map<Flow, Track>()
   readonly #times = new Float64Array(WINDOW_SECONDS + 1)
   readonly #history: Sample[] = []
   #samples = 0
@@ -102,6 +104,7 @@ export class ThroughputMeter {
     let recordsPerSecond = 0
     let internalRecordsPerSecond = 0
     let count = 0
+    const active = new Map<Flow, Track>()
     yield* walk(flows, (flow) => {
       let track = this.#tracks.get(flow)
       if (track === undefined) {
@@ -117,6 +120,7 @@ export class ThroughputMeter {
       const rate = this.#rate(track, track.window?.records)
       track.recordsPerSecond = rate
       track.bytesPerSecond = this.#rate(track, track.window?.bytes)
+      if (track.bytesPerSecond > 0) active.set(flow, track)
       recordsPerSecond += rate
       if (rate > 0 && isInternal(flow.topic)) internalRecordsPerSecond += rate
       count++
@@ -124,14 +128,17 @@ export class ThroughputMeter {
     yield* walk(count < this.#tracks.size ? this.#tracks : [], ([flow, { lastSeen }]) => {
       if (lastSeen !== this.#samples) this.#tracks.delete(flow)
     })
+    this.#active = active
     if (this.#history.length === HISTORY_SECONDS) this.#history.shift()
     this.#history.push({ atMs: nowMs, recordsPerSecond, internalRecordsPerSecond })
   }
 
-  read(): Throughput {
+  read(activeOnly = false): Throughput {
     const partitions: PartitionRate[] = []
     const total = { recordsPerSecond: 0, bytesPerSecond: 0 }
-    for (const [flow, { recordsPerSecond, bytesPerSecond }] of this.#tracks) {
+    for (const [flow, { recordsPerSecond, bytesPerSecond }] of activeOnly
+      ? this.#active
+      : this.#tracks) {
       if (!flow.isLeader) continue
       total.recordsPerSecond += recordsPerSecond
       total.bytesPerSecond += bytesPerSecond
