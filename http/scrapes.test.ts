@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { mock } from 'node:test'
 import { SILENT } from '../base/logger.ts'
 import { realClock } from '../base/real/clock.ts'
 import { PrometheusMetrics } from '../base/real/exposition.ts'
@@ -316,13 +315,14 @@ describe('node/metrics/all', () => {
       assert.deepEqual(lag, [
         { name: 'kafka_consumergroup_lag_sum', labels: '{consumergroup="g",topic="t"}', value: 2 },
       ])
-      const scan = mock.method(node.health, 'scan')
-      const totals = mock.method(ReplicaTotals, 'of')
-      const ask = () => Promise.all([page('metrics'), node.health.refresh()])
-      await Promise.all(Array.from({ length: 20 }, ask)).finally(() => mock.restoreAll())
-      // Simultaneous requests share their walks. The node's own timer may scan too.
-      assert.ok(scan.mock.callCount() < 10, `${scan.mock.callCount()} scans`)
-      assert.equal(totals.mock.callCount(), 1)
+      for (const sampler of [node.health, new Source(node, world)]) {
+        const [first, second] = [sampler.refresh(), sampler.refresh()]
+        assert.equal(second, first, 'simultaneous requests share their walks')
+        await first
+        const later = sampler.refresh()
+        assert.notEqual(later, first)
+        await later
+      }
     } finally {
       metrics.close()
       await leave()
