@@ -44,6 +44,7 @@ function* overviewOf(cluster: UserCluster, rates: Rates, listedMax: number): Ste
   const counts = new Map<PartitionHealth, number>()
   const count = (health: PartitionHealth) => counts.get(health) ?? 0
   for (const { name: topic, partitions: states } of image.topics.values()) {
+    yield
     if (!permissions.allows('describe', 'topic', topic)) continue
     const isInternal = isInternalTopic(topic)
     if (!isInternal) {

@@ -60,6 +60,7 @@ export function* nodeSummaries(cluster: UserCluster, rates: Rates): Steps<NodeSu
   const ids = [...new Set([...image.brokers.keys(), ...voters])].sort((a, b) => a - b)
   const loads = new Map(ids.map((id) => [id, { leaders: 0, replicas: 0, records: 0, bytes: 0 }]))
   for (const { name, partitions } of image.topics.values()) {
+    yield
     if (!permissions.allows('describe', 'topic', name)) continue
     yield* walk(partitions, (partition) => {
       for (const id of partition.replicas) if (loads.has(id)) loads.get(id)!.replicas++
