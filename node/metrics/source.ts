@@ -60,8 +60,9 @@ export class Source {
   }
 
   async #refresh(): Promise<void> {
-    await this.node.health.refresh()
+    // The lags may wait for a slow node, so they come first.
     await (this.level === 'none' ? this.node.census.take() : this.lags.refresh())
+    await this.node.health.refresh()
     this.replicas = await inBackground(this.clock, ReplicaTotals.of(this.node))
   }
 
