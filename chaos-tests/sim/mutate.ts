@@ -105,36 +105,35 @@ async function find(
   }
 }
 
-/** Returns whether the test fails with the bug and passes without it. */
-function isCaught(copy: string, bug: Bug, test: string): boolean {
-  const passes = () => {
-    const options = [
-      '--no-config',
-      '--bail',
-      '--require',
-      'dist/tools/test/leak-check.js',
-      '--require',
-      'dist/tools/test/property-seed.js',
-      '--timeout',
-      '60000',
-    ]
-    const mocha = join(copy, 'node_modules/mocha/bin/mocha.js')
-    const { status } = spawnSync(process.execPath, [mocha, ...options, `dist/${test}`], {
-      cwd: copy,
-      env: { ...process.env, LONG_TESTS: 'true' },
-    })
-    return status === 0
-  }
-  const text = plant(join(copy, 'dist', bug.file), bug)
-  const hasPassed = passes()
-  writeFileSync(join(copy, 'dist', bug.file), text)
-  return !hasPassed && passes()
+function passes(copy: string, test: string): boolean {
+  const options = [
+    '--no-config',
+    '--bail',
+    '--require',
+    'dist/tools/test/leak-check.js',
+    '--require',
+    'dist/tools/test/property-seed.js',
+    '--timeout',
+    '60000',
+  ]
+  const mocha = join(copy, 'node_modules/mocha/bin/mocha.js')
+  const { status } = spawnSync(process.execPath, [mocha, ...options, `dist/${test}`], {
+    cwd: copy,
+    env: { ...process.env, LONG_TESTS: 'true' },
+  })
+  return status === 0
 }
 
+/** A test finds a bug if it fails with the bug and passes without it. */
 function testRow(copy: string, bug: Bug, test: string): Row {
   const name = test.replace('.js', '.ts')
-  if (isCaught(copy, bug, test)) return { by: `\`${name}\``, seeds: '' }
-  return { by: `${name} does not find it`, seeds: '-' }
+  const path = join(copy, 'dist', bug.file)
+  const text = plant(path, bug)
+  const passesWithBug = passes(copy, test)
+  writeFileSync(path, text)
+  if (passesWithBug) return { by: `${name} does not find it`, seeds: '-' }
+  if (!passes(copy, test)) return { by: `${name} fails without it too`, seeds: '-' }
+  return { by: `\`${name}\``, seeds: '' }
 }
 
 async function planRow(
