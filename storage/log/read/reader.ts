@@ -599,7 +599,7 @@ export class LogReader {
     const isNext = segment.hasGaps ? baseOffset >= expected : baseOffset === follows
     const isInOrder = lastOffset >= expected && (isNext || (isFirst && baseOffset <= expected))
     if (!isInOrder) return 'a batch is out of order'
-    if (!segment.agreesWithIndex(position, lastOffset))
+    if (segment.contradictsIndex(position, lastOffset))
       return 'the offset of a batch does not match the index'
     const isExpected = this.#state.epochs.allows(leaderEpochAt(source, at), baseOffset)
     return isExpected ? undefined : 'a batch has an unexpected leader epoch'

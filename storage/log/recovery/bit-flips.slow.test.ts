@@ -6,7 +6,7 @@ import { SimLogger } from '../../../base/sim/logger.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
 import { assertCovered, SEED, seeds, shortOrLong } from '../../../base/testing/test-run.ts'
-import { CONTROL_ABORT } from '../../../base/wire/batch/batch-layout.ts'
+import { baseOffsetAt, batchSizeAt, CONTROL_ABORT } from '../../../base/wire/batch/batch-layout.ts'
 import { type BatchOptions, decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { Cleaner } from '../compaction/cleaner.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../config.ts'
@@ -309,6 +309,28 @@ describe('log under flipped bits', () => {
         }
       }
       for (const kind of KINDS) assertCovered((seen.get(`${kind} said`) ?? 0) > 0, `${kind} is met`)
+    })
+
+    it(`serves no compacted record at a corrupt base offset, after ${how}`, async () => {
+      const { files, before } = await template(isClean)
+      const path = `${ROOT}/compacted-0/${'21'.padStart(20, '0')}.log`
+      const intact = files.get(path)!
+      assert.equal(baseOffsetAt(intact, 0), 24, 'compaction has left a gap')
+      for (let at = 0; at < intact.length; at += batchSizeAt(intact, at)) {
+        for (let offset = 20; offset <= 28; offset++) {
+          if (offset === baseOffsetAt(intact, at)) continue
+          const corrupt = Buffer.from(intact)
+          corrupt.writeBigInt64BE(BigInt(offset), at)
+          const bench = Bench.of(new Map([...files, [path, corrupt]]), SEED)
+          await bench.open()
+          // The first reads mark the index for a rebuild, which must not disable its check.
+          for (let round = 0; round < 2; round++) {
+            check('compacted', path, await bench.results('compacted'), before.get('compacted')!)
+          }
+          assert.ok(bench.reports().length > 0, `offset ${offset} at position ${at} is reported`)
+          await bench.store.close()
+        }
+      }
     })
   }
 })

@@ -548,11 +548,6 @@ export class Segment implements FileOwner {
     return entry < 0 ? 0 : Math.min(position, index.positionAt(entry))
   }
 
-  /** False if the index has an entry for `position` and the batch does not end at its offset. */
-  agreesWithIndex(position: number, lastOffset: number): boolean {
-    return this.indexes.needsRebuild || !this.contradictsIndex(position, lastOffset)
-  }
-
   /**
    * Whether the index gives a different last offset for the batch at `position`. Checked only in
    * segments with compaction gaps, where the previous batch does not determine the offset.
@@ -571,7 +566,7 @@ export class Segment implements FileOwner {
     this.load() // Loads `hasGaps`.
     const lastOffset = baseOffsetAt(source, at) + lastOffsetDeltaAt(source, at)
     return (
-      this.continues(source, at, position, expected) && this.agreesWithIndex(position, lastOffset)
+      this.continues(source, at, position, expected) && !this.contradictsIndex(position, lastOffset)
     )
   }
 
