@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { seeds } from '../../../../base/testing/test-run.ts'
+import { assertCovered, seeds } from '../../../../base/testing/test-run.ts'
 import { ConsumerSimulation } from '../testing/consumer-simulation.ts'
 
 const SEEDS = seeds(20, 1)
@@ -18,6 +18,6 @@ describe('a consumer group under random failures', () => {
       conversions += simulation.conversions
     }
     assert.ok(checks > 20 * SEEDS.length, `${checks} checks`)
-    assert.ok(conversions > SEEDS.length / 2, `${conversions} conversions`)
+    assertCovered(conversions > SEEDS.length / 2, `${conversions} conversions`)
   })
 })
