@@ -1,7 +1,7 @@
 /** Validates topic names. */
 
 import { INVALID_REQUEST, INVALID_TOPIC_EXCEPTION } from '../../../base/wire/errors.ts'
-import { topicNameFault } from '../../../base/wire/topic-names.ts'
+import { TOPIC_LENGTH_MAX } from '../../../base/wire/topic-names.ts'
 import type { Refused } from '../../config/alter.ts'
 import { normalizeTopicName } from '../image/image.ts'
 
@@ -13,8 +13,22 @@ export function checkTopicName(name: string): Refused | undefined {
     const message = `Creation of internal topic ${METADATA_TOPIC} is prohibited.`
     return { error: INVALID_REQUEST, message }
   }
-  const message = topicNameFault(name)
-  return message === undefined ? undefined : { error: INVALID_TOPIC_EXCEPTION, message }
+  const problem = nameProblem(name)
+  if (problem === undefined) return undefined
+  return { error: INVALID_TOPIC_EXCEPTION, message: `Topic name is invalid: ${problem}` }
+}
+
+function nameProblem(name: string): string | undefined {
+  if (name === '') return 'the empty string is not allowed'
+  if (name === '.' || name === '..') return `'${name}' is not allowed`
+  if (name.length > TOPIC_LENGTH_MAX) {
+    return `the length of '${name}' is longer than the max allowed length ${TOPIC_LENGTH_MAX}`
+  }
+  if (/^[a-zA-Z0-9._-]+$/.test(name)) return undefined
+  return (
+    `'${name}' contains one or more characters other than ` +
+    "ASCII alphanumerics, '.', '_' and '-'"
+  )
 }
 
 /** Rejects names that would collide in metrics, where '.' is written as '_'. */
