@@ -1,8 +1,7 @@
 /** Tests topics with another partitioner, however the partitions are assigned. */
 import assert from 'node:assert/strict'
-import { crc32 } from 'node:zlib'
 import { variants } from '../../base/testing/test-run.ts'
-import { partitionForKey } from '../../libraries/client/partitioner.ts'
+import { crc32, partitionForKey } from '../../libraries/client/partitioner.ts'
 import { app, json, string, topic } from '../../libraries/streams/app.ts'
 import type { Definition } from '../../libraries/streams/graph/definition.ts'
 import { Site, type Written } from './backlog/site.ts'

@@ -1,5 +1,4 @@
 /** Maps a key to a partition: by default like the Java client, or else like another client. */
-import { crc32 } from 'node:zlib'
 import { assert } from '../../base/assert.ts'
 
 const SEED = 0x9747b28c
@@ -57,4 +56,18 @@ function legacyMurmur2(key: Uint8Array): number {
   if (length % 4 !== 0) hash = (hash ^ last) * MULTIPLIER
   hash = (hash ^ (hash >>> 13)) * MULTIPLIER
   return hash ^ (hash >>> 15)
+}
+
+const CRC32_POLYNOMIAL = 0xedb88320
+
+const CRC32_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
+  let crc = byte
+  for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? CRC32_POLYNOMIAL : 0)
+  return crc
+})
+
+export function crc32(bytes: Uint8Array): number {
+  let crc = -1
+  for (const byte of bytes) crc = (crc >>> 8) ^ CRC32_TABLE[(crc ^ byte) & 0xff]!
+  return ~crc >>> 0
 }

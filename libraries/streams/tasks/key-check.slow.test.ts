@@ -1,7 +1,6 @@
 /** Tests that misplaced keys are reported, and fail only if a partitioner is declared. */
 import assert from 'node:assert/strict'
-import { crc32 } from 'node:zlib'
-import { PARTITIONERS, partitionForKey } from '../../client/partitioner.ts'
+import { crc32, PARTITIONERS, partitionForKey } from '../../client/partitioner.ts'
 import {
   app,
   type Builder,

@@ -3,9 +3,9 @@
  * to its partition, or if it lists its JSON properties in a second order. That can be deliberate,
  * so its record fails only if the program has declared a partitioner.
  */
-import { crc32 } from 'node:zlib'
 import { UserError } from '../../../base/errors.ts'
 import { groupBy } from '../../../base/group-by.ts'
+import { crc32 } from '../../client/partitioner.ts'
 import { type Codec, encodeText } from '../../client/topics/codec.ts'
 import type { Node, Part, Source, TaskContext } from '../graph/graph.ts'
 import {
