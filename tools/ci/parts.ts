@@ -194,7 +194,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'platforms',
-    description: 'The README on ARM64, musl, pnpm, Yarn, Bun and Deno, and `npm test` as on macOS',
+    description: 'The README on other runtimes and package managers, and `npm test` as on macOS',
     suites: /^tools\/platforms\//,
     commands: ['tools/platforms/macos.sh npm test', 'tools/platforms/only-node.sh'],
   },
