@@ -22,7 +22,9 @@ import type { RepairResult } from './log-repair.ts'
 /** A segment holds about five batches. */
 const CONFIG = { segmentBytes: 400, indexIntervalBytes: 100 }
 /** Seeds that reach a rare case. */
-const KEPT_SEEDS = [314, 406, 443, 700, 1459, 5191, 1542412899, 1542420900, 810001054, 810001785]
+const KEPT_SEEDS = [
+  406, 443, 700, 1459, 5191, 5713, 7671, 1542412899, 1542420900, 810001054, 810001785,
+]
 const NO_RECORDS = Buffer.alloc(0)
 const IDEMPOTENT_IDS = [1, 2]
 const TRANSACTIONAL_IDS = [3, 4, 5]
