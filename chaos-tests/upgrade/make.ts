@@ -74,7 +74,7 @@ async function read(cluster: Cluster): Promise<void> {
     }
   }
   const member = new GroupMember(cluster, { group: 'readers', topics: ['orders'] })
-  await member.join()
+  await member.committed(await member.join())
   await member.close()
 }
 
