@@ -12,7 +12,7 @@ import { SimRandom } from '../sim/random.ts'
 import { SimWorld } from '../sim/world.ts'
 import { skipWithoutIpv6 } from '../testing/ipv6.ts'
 import { skip } from '../testing/skip.ts'
-import { SEED } from '../testing/test-run.ts'
+import { assertCovered, SEED } from '../testing/test-run.ts'
 import { until } from '../testing/until.ts'
 import { asStorageError, RealDisk, withRetries } from './disk.ts'
 import { spaceOf } from './disk-space.ts'
@@ -230,7 +230,7 @@ describe('base/real', () => {
         found[last === undefined ? 'damage' : last < batches ? 'older' : 'whole']++
         fs.rmSync(copy, { recursive: true })
       }
-      assert.ok(found.damage > 10 && found.older > 0 && found.whole > 0, JSON.stringify(found))
+      assertCovered(found.damage > 10 && found.older > 0 && found.whole > 0, JSON.stringify(found))
     })
 
     it('never returns a corrupt value', async () => {
@@ -251,7 +251,7 @@ describe('base/real', () => {
         flipOneBit(copy, random)
         found += await damageFound(copy, model)
       }
-      assert.ok(found > 0, 'some of the flips hit values or the store’s own checks')
+      assertCovered(found > 0, 'some of the flips hit values or the store’s own checks')
     })
 
     it('reports a store that cannot be read', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { StorageError } from '../errors.ts'
-import { seeds } from '../testing/test-run.ts'
+import { assertCovered, seeds } from '../testing/test-run.ts'
 import { SimDisk } from './disk.ts'
 import { SimRandom } from './random.ts'
 import { Scheduler } from './scheduler.ts'
@@ -74,7 +74,7 @@ describe('base/sim/disk', () => {
         if (at > 0 && content[at] !== content[at - 1]) assert.ok(isEdge, `seed ${seed} at ${at}`)
       }
     }
-    assert.ok(kept > 10 && lost > 10 && torn > 10, `${kept} ${lost} ${torn}`)
+    assertCovered(kept > 10 && lost > 10 && torn > 10, `${kept} ${lost} ${torn}`)
   })
 
   it('reorders unsynced writes', async () => {
@@ -83,7 +83,8 @@ describe('base/sim/disk', () => {
       await disk.syncDirectory('/')
       for (let i = 0; i < 3; i++) file.write(Buffer.from('abc'), i, i + 1, i)
     }, '/a')
-    assert.ok(seen.has('abc') && seen.has('') && seen.has('a') && seen.has('\0b'), [...seen].join())
+    for (const content of ['abc', '', 'a', '\0b'])
+      assertCovered(seen.has(content), [...seen].join())
   })
 
   it('keeps a killed process’s writes', async () => {

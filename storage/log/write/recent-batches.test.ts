@@ -25,6 +25,8 @@ class Fixture {
   /** The values in each log, and how many of them are durable. */
   readonly values: string[][]
   readonly durable: number[]
+  /** The values of a failed write, which may stay in the file until the next append. */
+  readonly #failed: string[][]
   store!: LogStore
   recentBytes = 1 << 20
   #life = 0
@@ -36,6 +38,7 @@ class Fixture {
     this.partitions = Array.from({ length: partitions }, (_, i) => i)
     this.values = this.partitions.map(() => [])
     this.durable = this.partitions.map(() => 0)
+    this.#failed = this.partitions.map(() => [])
   }
 
   async start() {
@@ -83,6 +86,7 @@ class Fixture {
     if (outcome.error !== 0) return false
     this.values[partition]!.length = outcome.firstOffset
     this.values[partition]!.push(value)
+    this.#failed[partition] = []
     return true
   }
 
@@ -95,7 +99,7 @@ class Fixture {
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
     }
-    this.values[partition]!.length = log.logEndOffset
+    this.#failed[partition]!.push(...this.values[partition]!.splice(log.logEndOffset))
     const syncedOffset = await log.sync().catch(() => 0)
     if (life !== this.#life) return
     this.durable[partition] = Math.max(this.durable[partition]!, syncedOffset)
@@ -129,7 +133,8 @@ class Fixture {
     for (const partition of this.partitions) {
       const found = await this.read(partition)
       assert.ok(found.length >= this.durable[partition]!, `partition ${partition} lost records`)
-      assert.deepEqual(found, this.values[partition]!.slice(0, found.length))
+      const appended = [...this.values[partition]!, ...this.#failed[partition]!.splice(0)]
+      assert.deepEqual(found, appended.slice(0, found.length))
       this.values[partition] = found
     }
   }
@@ -357,6 +362,10 @@ describe('storage/log/write/recent-batches', () => {
     fixture.disk.fault = () => undefined
     fixture.disk.killProcess()
     await fixture.restart()
+  })
+
+  it('keeps every record if the process is killed just after a partial write', async () => {
+    await runHistory(268_170_722)
   })
 
   const SEEDS = seeds(shortOrLong(6, 25))
