@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { SimRandom } from '../../base/sim/random.ts'
-import { SEED } from '../../base/testing/test-run.ts'
+import { assertCovered, SEED } from '../../base/testing/test-run.ts'
 import { readQueueSettings } from '../../libraries/client/admin/queue-settings.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { writeConfigs } from '../../libraries/client/admin/setup.ts'
@@ -130,20 +130,27 @@ describe('odradek/queue: controls', () => {
         )
       const outcomes = new Set<unknown>()
       for (let round = 0; round < 12; round++) {
+        const keys = new Map<string, string | undefined>()
         for (let step = 0; step < 3; step++) {
-          const [id, key] = [`id-${round}`, random.pick([undefined, 'a', 'b', 'c'])]
+          const [id, picked] = [`id-${round}`, random.pick([undefined, 'a', 'b', 'c'])]
           const name = `${round}-${random.below(2)}`
-          const call =
-            random.below(2) === 0
+          const isJob = random.below(2) === 0
+          // A new key for only one of two schedules is not checked (docs/reference/queues.md).
+          const key = !isJob && keys.size === 2 ? keys.get(name) : picked
+          const outcome = await settled(
+            isJob
               ? q.add('job', { id, ...(key && { key }) })
-              : q.adder.schedule(name, EVERY_SECOND, job(key), id)
-          outcomes.add(await settled(call))
+              : q.adder.schedule(name, EVERY_SECOND, job(key), id),
+          )
+          if (!isJob && outcome === 'done') keys.set(name, key)
+          outcomes.add(outcome)
           await runFor(all, random.pick([0, 1500]))
         }
         await runFor(all, 1500)
         assert.equal((await q.counts()).waiting, round + 1)
       }
-      assert.deepEqual(outcomes, new Set(['done', 'conflict']))
+      assertCovered(outcomes.delete('conflict'), 'a key conflicts')
+      assert.deepEqual(outcomes, new Set(['done']))
     }))
 
   it('completes a job once through a restart of the only broker, unless it uses its signal', () =>

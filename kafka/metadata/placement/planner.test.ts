@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
+import { isDeepStrictEqual } from 'node:util'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { SEED, seeds } from '../../../base/testing/test-run.ts'
+import { assertCovered, SEED, seeds } from '../../../base/testing/test-run.ts'
 import { Layout, type PlacementNode } from './layout.ts'
 import { type ExistingTopic, finish, type Plan, placePartitions, planMoves } from './planner.ts'
 
@@ -151,10 +152,15 @@ describe('kafka/metadata/placement/planner', () => {
     assert.match(String(place(1, nodes.slice(0, 3))), /All brokers are currently fenced/)
   })
 
-  it('rebalances any cluster under the rack rule, after which nothing is left to do', () => {
+  it('rebalances any cluster under the rack rule, and leaves nothing for a third plan', () => {
+    let secondPlans = 0
     for (const seed of SEEDS) {
       const { nodes, topics } = randomCluster(new SimRandom(seed))
-      const after = rebalanced(nodes, topics)
+      const first = rebalanced(nodes, topics)
+      assertRackRule(nodes, listsOf(first), `seed ${seed}`)
+      // In about one cluster in 1,000, an exchange of bytes allows a move that the rule had blocked.
+      const after = rebalanced(nodes, first)
+      if (!isDeepStrictEqual(listsOf(after), listsOf(first))) secondPlans++
       const lengths = (all: ExistingTopic[]) => listsOf(all).map(({ length }) => length)
       assert.deepEqual(lengths(after), lengths(topics))
       assertRackRule(nodes, listsOf(after), `seed ${seed}`)
@@ -165,6 +171,8 @@ describe('kafka/metadata/placement/planner', () => {
       assert.ok(spreadOf(leaders) <= 1 + rigid, `seed ${seed}: leaders ${leaders}`)
       assert.deepEqual(listsOf(rebalanced(nodes, after)), listsOf(after), `seed ${seed}`)
     }
+    assert.ok(secondPlans <= 3 + SEEDS.length / 200, `${secondPlans} clusters needed a second plan`)
+    assertCovered(secondPlans === 0, 'one plan is enough for the fixed seeds')
   })
 
   it('copies at most one replica more than the share of a new node', () => {
