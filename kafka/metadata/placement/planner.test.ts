@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { isDeepStrictEqual } from 'node:util'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { assertCovered, SEED, seeds } from '../../../base/testing/test-run.ts'
 import { Layout, type PlacementNode } from './layout.ts'
@@ -158,9 +157,9 @@ describe('kafka/metadata/placement/planner', () => {
       const { nodes, topics } = randomCluster(new SimRandom(seed))
       const first = rebalanced(nodes, topics)
       assertRackRule(nodes, listsOf(first), `seed ${seed}`)
-      // In about one cluster in 1,000, an exchange of bytes allows a move that the rule had blocked.
+      // In about one cluster in 1,000, an exchange of bytes allows a move that was blocked.
       const after = rebalanced(nodes, first)
-      if (!isDeepStrictEqual(listsOf(after), listsOf(first))) secondPlans++
+      if (listsOf(after).join(' ') !== listsOf(first).join(' ')) secondPlans++
       const lengths = (all: ExistingTopic[]) => listsOf(all).map(({ length }) => length)
       assert.deepEqual(lengths(after), lengths(topics))
       assertRackRule(nodes, listsOf(after), `seed ${seed}`)
