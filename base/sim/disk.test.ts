@@ -87,6 +87,20 @@ describe('base/sim/disk', () => {
       assertCovered(seen.has(content), [...seen].join())
   })
 
+  it('counts a failed read as damage, however the file is read', async () => {
+    const target = Buffer.alloc(1)
+    for (const read of [
+      ({ disk }) => disk.readFile('/d/a'),
+      ({ file }) => file.read(target, 0, 1, 0),
+      ({ file }) => file.readAsync(target, 0, 1, 0),
+    ] satisfies ((made: Awaited<ReturnType<typeof diskWithFile>>) => unknown)[]) {
+      const made = await diskWithFile(1)
+      made.disk.fault = () => 'EIO'
+      await assert.rejects(async () => await read(made), { code: 'EIO' })
+      assert.ok(made.disk.wasDamaged, String(read))
+    }
+  })
+
   it('keeps a killed process’s writes', async () => {
     const { disk, file } = await diskWithFile(1)
     file.write(Buffer.from('abc'), 0, 3, 0)

@@ -334,7 +334,7 @@ export class SimDisk implements Disk {
     return this.#generation
   }
 
-  #faultOf(operation: DiskOperation, path: string): StorageCode | undefined {
+  faultOf(operation: DiskOperation, path: string): StorageCode | undefined {
     const code = this.fault(operation, path)
     this.wasDamaged ||= code === 'EIO'
     return code
@@ -343,7 +343,7 @@ export class SimDisk implements Disk {
   /** Returns how many bytes of a `SimFile` write succeed, and the error code if it then fails. */
   admitWrite(inode: SimInode, length: number, position: number, path: string) {
     const growth = this.isCopyOnWrite ? length : position + length - inode.size
-    let code = this.#faultOf('write', path)
+    let code = this.faultOf('write', path)
     let allowed = code === undefined ? length : this.#random.below(length + 1)
     if (growth > 0 && this.quotaBytes < DISK_BYTES) {
       const free = this.quotaBytes - this.usedBytes()
@@ -365,7 +365,7 @@ export class SimDisk implements Disk {
     run: () => T,
     fail: () => void = () => {},
   ): Promise<T> {
-    const code = this.#faultOf(operation, path)
+    const code = this.faultOf(operation, path)
     const generation = this.#generation
     return new Promise((resolve, reject) => {
       const finish = () => {
@@ -401,7 +401,7 @@ export class SimDisk implements Disk {
   }
 
   #check(operation: DiskOperation, path: string): void {
-    const code = this.#faultOf(operation, path)
+    const code = this.faultOf(operation, path)
     if (code !== undefined) throw new StorageError(code, path, operation)
   }
 
@@ -441,7 +441,7 @@ class SimFile implements DiskFile {
 
   read(target: Uint8Array, targetStart: number, length: number, position: number): number {
     this.#checkOpen('read')
-    const code = this.#disk.fault('read', this.path)
+    const code = this.#disk.faultOf('read', this.path)
     if (code !== undefined) throw new StorageError(code, this.path, 'read')
     return this.#read(target, targetStart, length, position)
   }

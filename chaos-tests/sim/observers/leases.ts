@@ -18,6 +18,8 @@ export function leaseLeftMs({ running, host }: SimNode): number {
 export class LeaseWatch {
   readonly violations: Violation[] = []
   readonly #cluster: SimCluster
+  /** The end of the lease that each node had while it looked dead. It can outlast the firewall. */
+  readonly #excusedUntilMs = new Map<SimNode, number>()
 
   constructor(cluster: SimCluster) {
     this.#cluster = cluster
@@ -42,7 +44,10 @@ export class LeaseWatch {
 
   #check(earlier: Claim, later: Claim): void {
     this.#cluster.countCheck('two-leases')
-    if (later.replica.watermarkDelay.isOn || this.#looksDead(earlier.node)) return
+    const { untilMs } = earlier.node.running!.member.session.lease
+    if (this.#looksDead(earlier.node)) this.#excusedUntilMs.set(earlier.node, untilMs)
+    if (later.replica.watermarkDelay.isOn) return
+    if (this.#excusedUntilMs.get(earlier.node) === untilMs) return
     const leftMs = leaseLeftMs(earlier.node)
     if (leftMs <= 0) return
     const { topic, index } = later.replica

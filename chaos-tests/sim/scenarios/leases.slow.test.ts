@@ -1,5 +1,6 @@
 /** A broker's lease must end before the controller fences the broker (decision 4). */
 import assert from 'node:assert/strict'
+import { block } from '../faults/link-graphs.ts'
 import { hostsOf } from '../observers/in-sync.ts'
 import { LeaseWatch, leaseLeftMs } from '../observers/leases.ts'
 import { awaitReturns } from '../observers/returns.ts'
@@ -76,6 +77,25 @@ describe('chaos-tests/sim: leases', () => {
     quorum.receive(1, { type: 'timeout-now', ...head }, identity.clusterId, '')
     await all.until('node 3 is elected', () => all.cluster.controller()?.id === 3, 100)
     await expectFencedAfterLease(all, 1, 3000)
+  })
+
+  scenario('the checker excuses only a lease from behind a firewall', [], async (all) => {
+    await all.make('orders', [3, 2])
+    const watch = new LeaseWatch(all.cluster)
+    const directions = [1, 2].flatMap((id) => [[id, 3] as const, [3, id] as const])
+    const unblock = block(all.cluster, directions, 'tcp reset')
+    all.node(3).host.freeze()
+    await all.moved('orders', [2])
+    await all.runFor(100)
+    watch.sample(hostsOf(all.cluster))
+    unblock()
+    assert.ok(leaseLeftMs(all.node(3)) > 0, 'the frozen node has not given up its lease')
+    watch.sample(hostsOf(all.cluster))
+    assert.deepEqual(watch.violations, [])
+    all.node(3).running!.member.session.lease.isEndless = true
+    watch.sample(hostsOf(all.cluster))
+    assert.equal(watch.violations[0]?.checker, 'two-leases')
+    all.kill(3)
   })
 
   scenario('the checkers report a node that stays away and keeps its lease', [], async (all) => {
