@@ -91,7 +91,7 @@ describe('chaos-tests/sim: leases', () => {
     unblock()
     assert.ok(leaseLeftMs(all.node(3)) > 0, 'the frozen node has not given up its lease')
     watch.sample(hostsOf(all.cluster))
-    assert.deepEqual(watch.violations, [])
+    assert.equal(watch.violations.length, 0)
     all.node(3).running!.member.session.lease.isEndless = true
     watch.sample(hostsOf(all.cluster))
     assert.equal(watch.violations[0]?.checker, 'two-leases')
