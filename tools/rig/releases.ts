@@ -22,6 +22,7 @@ export const RELEASES: readonly Release[] = [
   { name: '0.4.0', commit: 'c546c799', format: 5 },
   { name: '0.5.0', commit: '060b7f3c', format: 5 },
   { name: '0.6.0', commit: '998e6040', format: 5 },
+  { name: '0.7.0', commit: '4b6e8dbc', format: 5 },
 ]
 
 export const PREVIOUS_RELEASE: Release = RELEASES.at(-1)!
