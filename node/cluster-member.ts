@@ -13,6 +13,7 @@ import { authorizerOptionsOf } from '../kafka/config/security.ts'
 import type { Settings } from '../kafka/config/settings.ts'
 import { registrationRequest } from '../kafka/metadata/brokers/broker-registrations.ts'
 import { Controller } from '../kafka/metadata/controller/controller.ts'
+import type { View } from '../kafka/metadata/controller/decision.ts'
 import { isStale } from '../kafka/metadata/fitness/self-judgement.ts'
 import type { Claim } from '../kafka/metadata/identity/meta-properties.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../kafka/metadata/image/image.ts'
@@ -188,6 +189,13 @@ export class ClusterMember {
     await this.quorum.start()
     this.mesh.meet(this.quorum.storedBrokers)
     this.controller.start()
+  }
+
+  /** Returns this node's copy of the state on which the controller decides. */
+  view(): View {
+    const { image, voters } = this.quorum
+    const voterIds = voters.map(({ nodeId }) => nodeId)
+    return { image, nextOffset: image.offset + 1, settings: this.settings(), voterIds }
   }
 
   /** Returns the settings with dynamic overrides applied. */

@@ -160,7 +160,12 @@ export abstract class Components {
       cluster,
       controller,
       topics,
-      configs: new NodeConfigs({ nodeId, partitions, settings: deps.current }),
+      configs: new NodeConfigs({
+        nodeId,
+        partitions,
+        settings: deps.current,
+        membership: () => member.view(),
+      }),
       groups,
       shareGroups: groups.share,
       shareFetches: shares.fetches,
@@ -305,9 +310,8 @@ function lagsOf(common: Common, partitions: Partitions, cycles: Cycles): Cluster
 
 /** The means by which coordinators and API handlers create topics, producer IDs and other state. */
 function adaptersOf(common: Common, partitions: Partitions, { internalTopic }: Cycles) {
-  const { settings, member, nodeId, image, brokerEpoch } = common
-  const brokerCount = () => image().brokers.size
-  const creation = autoCreation(settings, { brokerCount, internalTopic })
+  const { settings, member, nodeId, brokerEpoch } = common
+  const creation = autoCreation(settings, { membership: () => member.view(), internalTopic })
   const controller = new NodeController(member.client, partitions)
   const topics = new NodeTopics(partitions, controller, creation, (one) => termOf(one, member))
   const producerIds = new ProducerIds(() =>

@@ -48,7 +48,6 @@ export class SimPair {
   #start(nodes: readonly SimNode[]): Party {
     for (const node of nodes) {
       node.voterIds = nodes.map(({ id }) => id)
-      node.settings = { 'default.replication.factor': String(nodes.length) }
       this.cluster.start(node)
     }
     const bootstrap = nodes.map(({ name }) => `${name}:${KAFKA_PORT}`)

@@ -16,7 +16,6 @@ import { numbered, QUICK_SETTINGS, QueueFixture } from './queue-fixture.ts'
 const SETTINGS = {
   ...QUICK_SETTINGS,
   'log.retention.check.interval.ms': '500',
-  'default.replication.factor': '3',
 }
 
 describe('odradek/queue features', function () {

@@ -1,5 +1,5 @@
 # Generated from the chart by tools/deploy/write-manifests.ts. Do not edit.
-# Chart 292404341afd805c4562653e4193baf935319e27cf0852501565468d17fc62ea
+# Chart 34782b582ea82adc3ea8c218b2c35ff5189e705f21377bace03860113b11633b
 ---
 # Source: odradek/templates/policies.yaml
 apiVersion: policy/v1
@@ -53,7 +53,6 @@ data:
     controller.quorum.voters=1@odradek-0.odradek-nodes.odradek.svc:9093,2@odradek-1.odradek-nodes.odradek.svc:9093,3@odradek-2.odradek-nodes.odradek.svc:9093
     listener.security.protocol.map=PLAINTEXT:PLAINTEXT,EXTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT
     log.dirs=/var/lib/odradek/data
-    default.replication.factor=3
     http.address=:9644
     http.insecure=true
   configure.sh: |
@@ -193,7 +192,7 @@ spec:
             - kubernetes
             - operate
             - odradek
-            - --values=e563ad77a15003779c5d20a2dd2475e1b93ef93d2800ee5e1952998a4d97ee9b
+            - --values=aba72bd9e8860744fc1b05c0aa7a45e903b12fd81b35dda578e7e994d9ef97b7
             - --voters=3
             - --storage-size=10Gi
             - --ready-file=/tmp/ready
@@ -238,7 +237,7 @@ metadata:
     app.kubernetes.io/instance: odradek
     app.kubernetes.io/version: "0.7.0"
   annotations:
-    odradek/values: e563ad77a15003779c5d20a2dd2475e1b93ef93d2800ee5e1952998a4d97ee9b
+    odradek/values: aba72bd9e8860744fc1b05c0aa7a45e903b12fd81b35dda578e7e994d9ef97b7
     odradek/storage-size: "10Gi"
 spec:
   serviceName: odradek-nodes
@@ -262,7 +261,7 @@ spec:
         app.kubernetes.io/version: "0.7.0"
       annotations:
         kubectl.kubernetes.io/default-container: odradek
-        checksum/config: a67b79375ba02179b6cb45946b199cec09a821d85ad2c5dd3e64083c38795b13
+        checksum/config: 06a0f764cdc47b4c06e6886dbb3d7197db1c750101a9dfb44ce0cb2bd214fa34
     spec:
       serviceAccountName: odradek
       automountServiceAccountToken: false

@@ -44,7 +44,6 @@ const SETTINGS = {
   'controller.quorum.voters': IDS.map((id) => `${id}@node-${id}:9093`).join(','),
   'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
   'super.users': ANONYMOUS,
-  'default.replication.factor': '3',
   'offsets.topic.num.partitions': '4',
   'transaction.state.log.num.partitions': '2',
 }

@@ -6,6 +6,7 @@ import {
   LEADER_NOT_AVAILABLE,
   LISTENER_NOT_FOUND,
   NONE,
+  NOT_ENOUGH_REPLICAS,
   REPLICA_NOT_AVAILABLE,
   THROTTLING_QUOTA_EXCEEDED,
   TOPIC_ALREADY_EXISTS,
@@ -161,6 +162,7 @@ async function createMissing(
 /** Results of a creation after which the client should request the topic's metadata again. */
 const RETRIED: ReadonlySet<number> = new Set([
   NONE,
+  NOT_ENOUGH_REPLICAS,
   TOPIC_ALREADY_EXISTS,
   THROTTLING_QUOTA_EXCEEDED,
 ])

@@ -60,8 +60,8 @@ export interface Setting {
   readonly isDynamicOnly: boolean
   /** The reason why the setting has no effect, or undefined if it works as in Kafka. */
   readonly noEffect: string | undefined
-  /** Kafka's default and the reason for ours, if the two differ. */
-  readonly deviation: { readonly kafkaDefault: string | null; readonly reason: string } | undefined
+  /** Kafka's default, if ours differs. docs/start/from-kafka.md gives the reason. */
+  readonly kafkaDefault: string | null | undefined
   /** A description of one or two sentences. */
   readonly documentation: string
 }
@@ -70,7 +70,7 @@ export interface Extras {
   synonyms?: readonly (string | Synonym)[]
   isInternal?: true
   isDynamicOnly?: true
-  deviation?: { kafkaDefault: string | null; reason: string }
+  kafkaDefault?: string | null
 }
 
 /** A setting definition that does not have its description yet. */
@@ -104,7 +104,7 @@ export function defineAs(
     isInternal: extras.isInternal === true,
     isDynamicOnly: extras.isDynamicOnly === true,
     noEffect,
-    deviation: extras.deviation,
+    kafkaDefault: extras.kafkaDefault,
     documentation,
   })
   return {

@@ -70,7 +70,10 @@ function answered(note: string): DescribedSetting[] {
 
 function compare(ours: readonly DescribedSetting[], theirs: readonly DescribedSetting[]): void {
   const deviating = new Set(
-    BROKER_SETTINGS.filter((setting) => setting.deviation !== undefined).map(({ name }) => name),
+    Object.values(TABLES)
+      .flat()
+      .filter((setting) => setting.kafkaDefault !== undefined)
+      .map(({ name }) => name),
   )
   const byName = new Map(ours.map((row) => [row.name, row]))
   for (const row of theirs) {
@@ -93,8 +96,9 @@ describe('kafka/config/describe', () => {
     for (const theirs of kafka) {
       const own = TABLES[theirs.kind]!.find((setting) => setting.name === theirs.name)
       assert.ok(own !== undefined, theirs.name)
-      const expected = own.deviation?.kafkaDefault ?? own.default
-      if (own.deviation === undefined) assert.equal(own.default, theirs.default ?? null, own.name)
+      const expected = own.kafkaDefault ?? own.default
+      if (own.kafkaDefault === undefined)
+        assert.equal(own.default, theirs.default ?? null, own.name)
       else assert.equal(expected, theirs.default ?? own.default, own.name)
       assert.equal(own.type, theirs.type, own.name)
       if (theirs.mode !== undefined) assert.equal(own.mode, theirs.mode, own.name)
@@ -137,10 +141,9 @@ describe('kafka/config/describe', () => {
     assert.deepEqual(describeBroker(settings(), ['no.such'], false), [])
   })
 
-  it('explains every setting, and every difference from Kafka', () => {
+  it('explains every setting', () => {
     for (const setting of Object.values(TABLES).flat()) {
       assert.match(setting.documentation, /^[A-Z`].*\.$/s, setting.name)
-      if (setting.deviation !== undefined) assert.ok(setting.deviation.reason.length > 10)
     }
     const names = BROKER_SETTINGS.map(({ name }) => name)
     assert.equal(new Set(names).size, names.length)

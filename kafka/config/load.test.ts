@@ -103,9 +103,6 @@ describe('kafka/config/load', () => {
     assert.equal(load('', { profile: 'dev' }).number(delay), 0)
     assert.equal(load(`${delay}=7`, { profile: 'dev' }).number(delay), 7)
     assert.equal(load('').number(delay), 3000)
-    const voters = Array.from({ length: 5 }, (_, i) => `${i + 1}@node${i + 1}:9093`).join(',')
-    const five = load(`${WITH_CONTROLLER}\ncontroller.quorum.voters=${voters}`, { profile: 'dev' })
-    assert.equal(five.number('default.replication.factor'), 3)
   })
 
   it('ignores environment variables of other programs', () => {

@@ -43,10 +43,9 @@ const CLI_VARIABLES: ReadonlySet<string> = new Set([
   'ODRADEK_LOG_LEVEL',
 ])
 
-/** Returns a profile's settings for a cluster of `nodes` nodes. Explicit settings override them. */
-export function profileSettings(profile: Profile, nodes: number): Readonly<Record<string, string>> {
+/** Returns a profile's settings. Explicit settings override them. */
+export function profileSettings(profile: Profile): Readonly<Record<string, string>> {
   if (profile === 'prod') return {}
-  const replicas = String(Math.min(3, nodes))
   return {
     'group.initial.rebalance.delay.ms': '0',
     'group.consumer.heartbeat.interval.ms': '500',
@@ -54,10 +53,6 @@ export function profileSettings(profile: Profile, nodes: number): Readonly<Recor
     'offsets.topic.num.partitions': FEW_PARTITIONS,
     'transaction.state.log.num.partitions': FEW_PARTITIONS,
     'share.coordinator.state.topic.num.partitions': FEW_PARTITIONS,
-    'default.replication.factor': replicas,
-    'offsets.topic.replication.factor': replicas,
-    'transaction.state.log.replication.factor': replicas,
-    'share.coordinator.state.topic.replication.factor': replicas,
     'log.scrub.interval.ms': '10000',
   }
 }
@@ -133,11 +128,7 @@ function mergeSources(sources: SettingsSources, problems: Problems): Merged {
     ...fromFlags(sources.flags ?? {}),
   ]
   notes.push(...repeatedIn(sources.file))
-  const voters = given.findLast(({ name }) => name === 'controller.quorum.voters')?.value
-  const nodes = voters === undefined ? 1 : voters.split(',').length
-  const values = new Map<string, string>(
-    Object.entries(profileSettings(sources.profile ?? 'prod', nodes)),
-  )
+  const values = new Map<string, string>(Object.entries(profileSettings(sources.profile ?? 'prod')))
   const places = new Map<string, string>()
   const rejected: string[] = []
   for (const { name, value, place } of given) {

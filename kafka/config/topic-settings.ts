@@ -113,12 +113,7 @@ const KAFKA_TOPIC_SETTINGS: readonly TopicSetting[] = [
   int('min.insync.replicas', 2, atLeast(1), { level: 0, broker: 'min.insync.replicas' }).is(
     'The minimum number of in-sync replicas for an `acks=all` write to be accepted. A topic ' +
       'with fewer replicas than this requires all of them.',
-    {
-      deviation: {
-        kafkaDefault: '1',
-        reason: 'An acknowledged record should survive the loss of any one of three replicas.',
-      },
-    },
+    { kafkaDefault: '1' },
   ),
   bool('preallocate', false, null, { level: 0, broker: 'log.preallocate' }).hasNoEffect(
     'segment files are not preallocated.',

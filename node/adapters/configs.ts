@@ -25,6 +25,11 @@ import {
 import type { Settings } from '../../kafka/config/settings.ts'
 import type { ConfigsPort } from '../../kafka/control.ts'
 import { overridesOf, parseConfigKey, RESOURCE } from '../../kafka/metadata/image/image.ts'
+import {
+  DEFAULT_REPLICAS,
+  defaultReplicas,
+  type Membership,
+} from '../../kafka/metadata/topics/default-replicas.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 
 interface ResourceError {
@@ -36,12 +41,15 @@ export class NodeConfigs implements ConfigsPort {
   readonly #nodeId: number
   readonly #partitions: Partitions
   readonly #settings: () => Settings
+  readonly #membership: () => Membership
 
   constructor(deps: {
     nodeId: number
     partitions: Partitions
     settings: () => Settings
+    membership: () => Membership
   }) {
+    this.#membership = deps.membership
     this.#nodeId = deps.nodeId
     this.#partitions = deps.partitions
     this.#settings = deps.settings
@@ -82,8 +90,17 @@ export class NodeConfigs implements ConfigsPort {
     const overrides = overridesOf(this.#partitions.image, type, name)
     if (type === RESOURCE.topic) return describeTopic(overrides, this.#settings(), keys)
     if (type === RESOURCE.group) return describeGroup(overrides, this.#settings(), keys)
-    if (type === RESOURCE.broker) return describeBroker(this.#settings(), keys, name === '')
+    if (type === RESOURCE.broker) return this.#describeBroker(keys, name === '')
     return describeClientMetrics(overrides, this.#settings(), keys)
+  }
+
+  /** Some tools create topics with the default replication factor that they read here. */
+  #describeBroker(keys: readonly string[] | null, isDefault: boolean): DescribedSetting[] {
+    const settings = this.#settings()
+    const value = String(defaultReplicas({ ...this.#membership(), settings }))
+    return describeBroker(settings, keys, isDefault).map((row) =>
+      row.name === DEFAULT_REPLICAS ? { ...row, value } : row,
+    )
   }
 
   /** Returns the error if the resource cannot be described. */

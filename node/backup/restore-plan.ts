@@ -77,7 +77,7 @@ export async function prepareRestore(
       configs: { ...topic.configs, ...configs },
     }))
   checkAbsent(image, backup, topics, isWhole)
-  const view = { image, settings: member.settings(), nextOffset: image.offset + 1 }
+  const view = member.view()
   const warnings = catalog.warnings.filter((text) => isWhole || wanted.has(topicOfWarning(text)))
   const isForeign =
     !tier.isOwn(backup) && sourceOf(image.topics.get(SCHEMA_REGISTRY_TOPIC)) !== backup.id
@@ -175,8 +175,7 @@ function checkAbsent(
 function checkTopic(deps: BackupDeps, backup: Summary, topic: SavedTopic, replicas: number) {
   const { member, clock } = deps
   const { name, partitions, configs } = topic
-  const { image } = member.quorum
-  const view = { image, settings: member.settings(), nextOffset: image.offset + 1 }
+  const view = member.view()
   const single = { ...topic, partitions: partitions.slice(0, 1) }
   const rejection = decideRestoreTopic(view, deps, nameOf(backup), single).result
   if (rejection !== undefined) throw conflict(`Cannot create topic ${name}: ${rejection.message}`)

@@ -10,6 +10,7 @@ import { errorName, isRetriableCode } from '../../base/wire/errors.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
 import { SEGMENT_BYTES_MIN } from '../../kafka/config/topic-settings.ts'
 import type { CoordinatorTopic, InternalTopic } from '../../kafka/coordinator/coordinator.ts'
+import { cappedReplicas, type Membership } from '../../kafka/metadata/topics/default-replicas.ts'
 import type { AutoCreation, NodeTopics } from '../adapters/topics.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 
@@ -23,12 +24,11 @@ const NEVER_CLEANED = [
 export function autoCreation(
   settings: Settings,
   options: {
-    /** Number of registered brokers. */
-    brokerCount(): number
+    membership(): Membership
     internalTopic(name: string): InternalTopic | undefined
   },
 ): AutoCreation {
-  const { brokerCount, internalTopic } = options
+  const { membership, internalTopic } = options
   return {
     isEnabled: settings.boolean('auto.create.topics.enable'),
     sizeOf: (name) => {
@@ -36,29 +36,23 @@ export function autoCreation(
       if (topic === undefined) return { partitions: -1, replicas: -1 }
       const setting = topic.settings.partitions
       const partitions = setting === undefined ? 1 : settings.number(setting)
-      return { partitions, replicas: replicasOf(topic, settings, brokerCount()) }
+      return { partitions, replicas: replicasOf(topic, settings, membership()) }
     },
     configsOf: (name) => {
       const topic = internalTopic(name)
-      return topic === undefined ? [] : configsOf(topic, settings, brokerCount())
+      return topic === undefined ? [] : configsOf(topic, settings, membership())
     },
   }
 }
 
-/**
- * Caps the replication factor at the cluster size, so that a single node works with the default of
- * three. Voters that have not started yet are counted: the topic waits for them instead of being
- * created with too few replicas.
- */
-function replicasOf(topic: InternalTopic, settings: Settings, brokerCount: number): number {
-  const expected = Math.max(1, settings.voters.length, brokerCount)
-  return Math.min(settings.number(topic.settings.replicas), expected)
+function replicasOf(topic: InternalTopic, settings: Settings, membership: Membership): number {
+  return cappedReplicas(settings.number(topic.settings.replicas), membership)
 }
 
 function configsOf(
   topic: InternalTopic,
   settings: Settings,
-  brokerCount: number,
+  membership: Membership,
 ): { name: string; value: string }[] {
   const segmentBytes = Math.max(SEGMENT_BYTES_MIN, settings.number(topic.settings.segmentBytes))
   const configs = [
@@ -70,7 +64,7 @@ function configsOf(
   ]
   // With three replicas and a minimum ISR of two, committed records survive the loss of any one
   // node, even while another is offline.
-  const isSafe = replicasOf(topic, settings, brokerCount) >= 3
+  const isSafe = replicasOf(topic, settings, membership) >= 3
   const minimum = topic.settings.minInsyncReplicas
   const value = minimum === undefined ? '2' : String(settings.number(minimum))
   return isSafe ? [...configs, { name: 'min.insync.replicas', value }] : configs

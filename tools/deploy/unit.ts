@@ -38,7 +38,6 @@ function writeSettings(host: Host, protocol: string, more: readonly string[]): P
     `advertised.listeners=${protocol}://${host.address}:9092`,
     'controller.listener.names=CONTROLLER',
     `controller.quorum.voters=${HOSTS.map(({ address }, k) => `${k + 1}@${address}:9093`)}`,
-    'default.replication.factor=3',
     ...more,
   ]
   return host.run('cat >/root/server.properties', `${lines.join('\n')}\n`)

@@ -35,6 +35,8 @@ When it runs a command, they also cannot replace the listeners, directories or c
 Some of Kafka's settings [have no effect](#broker-settings-that-have-no-effect), and a few are
 [rejected](#broker-settings-that-are-rejected).
 
+A few [defaults differ from Kafka's](../start/from-kafka.md#defaults-that-differ).
+
 This page is generated from the tables in \`kafka/config/\`. After you change them, run
 \`npm run docs:write\`.
 `
@@ -148,25 +150,11 @@ export function configurationPage(): string {
   const rest = BROKER_SETTINGS.filter(
     ({ name, noEffect }) => noEffect !== undefined && !(name in REJECTED),
   )
-  const deviations = BROKER_SETTINGS.flatMap((setting) =>
-    setting.deviation === undefined ? [] : [{ setting, ...setting.deviation }],
-  )
-  const profile = Object.entries(profileSettings('dev', 3))
+  const profile = Object.entries(profileSettings('dev'))
   return `${[
     INTRODUCTION,
-    "## Defaults that differ from Kafka's\n",
-    table(
-      ['Name', 'Default', "Kafka's default", 'Reason'],
-      deviations.map(({ setting, kafkaDefault, reason }) => [
-        code(setting.name),
-        defaultOf(setting),
-        kafkaDefault === null ? '' : code(kafkaDefault),
-        reason,
-      ]),
-    ),
-    '\n## Profiles\n',
-    'The `dev` profile, which `odradek dev` uses, and the `test` profile change these defaults.',
-    'The replication factors are shown for three nodes, and are lower in a smaller cluster.\n',
+    '## Profiles\n',
+    'The `dev` profile, which `odradek dev` uses, and the `test` profile change these defaults.\n',
     table(
       ['Name', 'Value'],
       profile.map(([name, value]) => [code(name), code(value)]),

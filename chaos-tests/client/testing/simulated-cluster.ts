@@ -30,7 +30,7 @@ export async function startSimulatedCluster(
 ): Promise<SimulatedCluster> {
   const cluster = new SimCluster(`client ${SEED}`, {
     nodes,
-    settings: { 'default.replication.factor': String(nodes), ...settings },
+    settings,
     maybeProbability: 0,
     latencyUs: () => 200,
     diskLatencyUs: () => 100,

@@ -56,7 +56,6 @@ export class EveryClient {
   ): Promise<void> {
     const count = String(ids.length)
     const settings = {
-      'default.replication.factor': count,
       'offsets.topic.replication.factor': count,
       'offsets.topic.num.partitions': count,
       'transaction.state.log.replication.factor': count,

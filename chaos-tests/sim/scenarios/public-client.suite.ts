@@ -23,7 +23,6 @@ const KEYS = 10
 const FAULTS = 8
 const SESSION_MS = 6000
 const SETTINGS = {
-  'default.replication.factor': '3',
   'offsets.topic.num.partitions': '3',
   'transaction.state.log.num.partitions': '3',
   'group.consumer.heartbeat.interval.ms': '1000',

@@ -23,7 +23,7 @@ export function playQueues(
   { nodes = 1, settings = {} }: { nodes?: number; settings?: Record<string, string> } = {},
 ): Promise<void> {
   const voterIds = [1, 2, 3].slice(0, nodes)
-  const all = { ...SETTINGS, 'default.replication.factor': `${nodes}`, ...settings }
+  const all = { ...SETTINGS, ...settings }
   return Operated.play(seed, play, { nodes, voterIds, settingsOf: () => all })
 }
 

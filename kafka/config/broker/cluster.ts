@@ -7,12 +7,7 @@ import { anyList, atLeast, listOf } from '../validators.ts'
 export const CLUSTER_SETTINGS: readonly Setting[] = [
   int('broker.heartbeat.interval.ms', HEARTBEAT_MS, atLeast(10), FIXED).is(
     "The interval between a broker's heartbeats to the controller.",
-    {
-      deviation: {
-        kafkaDefault: '2000',
-        reason: 'Six heartbeats fit into a session, so one late heartbeat does not fence a broker.',
-      },
-    },
+    { kafkaDefault: '2000' },
   ),
   int('broker.id', -1, null, FIXED).is(
     'A legacy name for `node.id`. If both are set, they must be equal.',
@@ -23,12 +18,7 @@ export const CLUSTER_SETTINGS: readonly Setting[] = [
   int('broker.session.timeout.ms', SESSION_MS, atLeast(50), FIXED).is(
     'How long a broker can go without a heartbeat before it is fenced. A fenced broker leads ' +
       'no partitions.',
-    {
-      deviation: {
-        kafkaDefault: '9000',
-        reason: 'A new leader should take over within 1.5 s when a node stops responding.',
-      },
-    },
+    { kafkaDefault: '9000' },
   ),
   long('controller.performance.always.log.threshold.ms', 2000, atLeast(0), FIXED).hasNoEffect(
     'controller performance is reported through metrics.',
@@ -74,9 +64,7 @@ export const CLUSTER_SETTINGS: readonly Setting[] = [
   ).is(
     'The roles of this node. A `broker` serves clients, and a `controller` is a voter in the ' +
       'metadata quorum.',
-    {
-      deviation: { kafkaDefault: null, reason: 'A single node then needs no configuration.' },
-    },
+    { kafkaDefault: null },
   ),
   long('server.max.startup.time.ms', LONG_MAX, atLeast(0), FIXED).hasNoEffect(
     'startup timeouts are left to the process supervisor.',

@@ -14,12 +14,7 @@ export const LOG_SETTINGS: readonly Setting[] = [
   ),
   list('log.dir', '.odradek', anyList('null', 'empty', 'duplicates'), FIXED).is(
     'The data directory, if `log.dirs` is not set.',
-    {
-      deviation: {
-        kafkaDefault: '/tmp/kafka-logs',
-        reason: 'Data in /tmp may not survive a reboot.',
-      },
-    },
+    { kafkaDefault: '/tmp/kafka-logs' },
   ),
   list('log.dirs', null, anyList('empty', 'duplicates'), FIXED).is(
     'A comma-separated list of data directories. They receive new replicas in proportion ' +

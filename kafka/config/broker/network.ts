@@ -11,12 +11,7 @@ export const NETWORK_SETTINGS: readonly Setting[] = [
   ),
   list('controller.listener.names', 'CONTROLLER', anyList('null', 'empty', 'duplicates'), FIXED).is(
     'The names of the listeners that carry traffic between nodes. They do not serve clients.',
-    {
-      deviation: {
-        kafkaDefault: null,
-        reason: 'Most configurations use this name, so it can be omitted.',
-      },
-    },
+    { kafkaDefault: null },
   ),
   text(
     'listener.security.protocol.map',

@@ -12,8 +12,10 @@ export const TOPICS_SETTINGS: readonly Setting[] = [
   bool('controlled.shutdown.enable', true, null, FIXED).is(
     'Whether a node hands its partition leaderships to other nodes before it shuts down.',
   ),
-  int('default.replication.factor', 1, null, FIXED).is(
-    'The replication factor of a topic that is created without one.',
+  int('default.replication.factor', 3, null, FIXED).is(
+    'The replication factor of a topic that is created without one. The default is capped at ' +
+      'the number of nodes, including those that are down.',
+    { kafkaDefault: '1' },
   ),
   bool('delete.topic.enable', true, null, FIXED).is('Whether topics can be deleted.'),
   int('fetch.max.bytes', 57_671_680, atLeast(1024), FIXED).is(

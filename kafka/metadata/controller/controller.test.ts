@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { INVALID_REPLICATION_FACTOR, NOT_ENOUGH_REPLICAS } from '../../../base/wire/errors.ts'
 import type { CreateTopicsRequest } from '../../../base/wire/messages/19-create-topics.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import { createTopics } from '../../api/19-create-topics.ts'
@@ -115,6 +116,48 @@ describe('kafka/metadata/controller/controller', () => {
       batches.slice(before).map(({ length }) => length),
       [2, 2, 2, 2],
     )
+  })
+
+  describe('without default.replication.factor', () => {
+    const plain = (name: string): NewTopic => asked(name, { replicationFactor: -1 })
+    const replicasOf = async (cluster: Cluster, name: string): Promise<number | undefined> =>
+      (await create(cluster, [plain(name)]))[0]!.replicationFactor
+
+    it('gives a topic three replicas, or one on each node of a smaller cluster', async () => {
+      const counts = []
+      for (const nodes of [1, 2, 3, 5]) counts.push(await replicasOf(await start(nodes), 't'))
+      assert.deepEqual(counts, [1, 2, 3, 3])
+    })
+
+    it('gives it three replicas while a node of three is down', async () => {
+      const cluster = await start(3)
+      await cluster.fixture.kill(3)
+      assert.equal(await replicasOf(cluster, 't'), 3)
+    })
+
+    it('does not create it with fewer replicas before a voter has registered', async () => {
+      const cluster = await start(2)
+      cluster.voter.otherVoterIds = [2, 3]
+      const [code, message] = await outcome(cluster, plain('t'))
+      assert.equal(code, NOT_ENOUGH_REPLICAS)
+      assert.match(String(message), /node 3/)
+      await cluster.fixture.join(3)
+      assert.equal(await replicasOf(cluster, 't'), 3)
+    })
+
+    it('does not count the voters in the settings that have been removed since', async () => {
+      const cluster = await start(1, {
+        listeners: 'PLAINTEXT://a:9092,CONTROLLER://a:9093',
+        'controller.quorum.voters': '1@a:9093,2@b:9093,3@c:9093',
+      })
+      assert.equal(await replicasOf(cluster, 't'), 1)
+    })
+  })
+
+  it('does not cap a default.replication.factor that is set', async () => {
+    const cluster = await start(1, { 'default.replication.factor': '3' })
+    const [code] = await outcome(cluster, asked('t', { replicationFactor: -1 }))
+    assert.equal(code, INVALID_REPLICATION_FACTOR)
   })
 
   it('creates topics with the sizes that were asked for, or the defaults', async () => {

@@ -27,6 +27,8 @@ export interface View {
   /** The offset that the decision's first record will get. */
   readonly nextOffset: number
   readonly settings: Settings
+  /** The voters of the quorum, including those that have not registered as brokers yet. */
+  readonly voterIds: readonly number[]
 }
 
 export interface Decision<T> {
@@ -131,6 +133,7 @@ export class Decisions {
     const taken: { waiting: Waiting; result: unknown }[] = []
     const records: MetadataRecord[] = []
     const settings = this.#deps.settings()
+    const voterIds = quorum.voters.map(({ nodeId }) => nodeId)
     const first = quorum.nextOffset
     const before = quorum.image
     let image = before
@@ -140,7 +143,7 @@ export class Decisions {
     while (this.#waiting.length > 0 && records.length < BATCH_RECORDS && taken.length < limit) {
       const waiting = this.#waiting.shift()!
       try {
-        const view = { image, nextOffset: first + records.length, settings }
+        const view = { image, nextOffset: first + records.length, settings, voterIds }
         const decision = waiting.decide(view)
         const postponed = waiting.postpone?.(decision.records)
         if (postponed !== undefined) {

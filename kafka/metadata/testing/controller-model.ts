@@ -166,7 +166,12 @@ export class ControllerModel {
   }
 
   get #view(): View {
-    return { image: this.image, nextOffset: this.#nextOffset, settings: this.#settings }
+    return {
+      image: this.image,
+      nextOffset: this.#nextOffset,
+      settings: this.#settings,
+      voterIds: [],
+    }
   }
 
   #newId(): string {

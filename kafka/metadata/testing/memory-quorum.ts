@@ -55,8 +55,13 @@ export class MemoryQuorum implements MetadataQuorum {
     return this.leaderId === this.#nodeId ? 'leader' : 'follower'
   }
 
+  /** Voters that are only listed, and take no part in a commit. */
+  otherVoterIds: readonly number[] = []
+
   get voters() {
-    return [{ nodeId: this.#nodeId, directoryId: '', logEndOffset: this.nextOffset }]
+    const logEndOffset = this.nextOffset
+    const ids = [this.#nodeId, ...this.otherVoterIds]
+    return ids.map((nodeId) => ({ nodeId, directoryId: '', logEndOffset }))
   }
 
   /** Makes this node the leader in a new epoch. */

@@ -22,7 +22,10 @@ export interface TopicCopy {
 export type BackupName = Pick<RestoreImage, 'clusterId' | 'backupId'>
 
 /** A smaller cluster keeps as many replicas as it has brokers. */
-export function restoredReplicas({ image, settings }: Omit<View, 'nextOffset'>, wanted: number) {
+export function restoredReplicas(
+  { image, settings }: Pick<View, 'image' | 'settings'>,
+  wanted: number,
+) {
   const nodes = placementNodes(image, settings)
   const { length } = nodes.filter(({ state }) => state === 'available' || state === 'down')
   return Math.max(1, Math.min(wanted, length))

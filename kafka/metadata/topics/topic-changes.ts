@@ -126,7 +126,7 @@ function portioned<T>(topics: readonly T[], sizeOf: (topic: T) => number): T[][]
 }
 
 export function decideCreateTopics(
-  { image, settings }: View,
+  { image, settings, voterIds }: View,
   random: Random,
   request: CreateTopicsRequest,
   ignoresCase = false,
@@ -140,7 +140,7 @@ export function decideCreateTopics(
   const lowerCase = ignoresCase ? new LowerCaseNames(image.topics.keys()) : undefined
   const described = new Map<string, readonly DescribedSetting[]>()
   const layout = lazyLayout(image, settings)
-  const context = { image, settings, random, layout, planned, lowerCase, described }
+  const context = { image, settings, voterIds, random, layout, planned, lowerCase, described }
   const records: MetadataRecord[] = []
   const topics: CreateTopicsResponse['topics'][number][] = []
   let partitionsLeft = PARTITIONS_PER_REQUEST_MAX

@@ -6,6 +6,7 @@ import {
   INVALID_REPLICA_ASSIGNMENT,
   INVALID_REPLICATION_FACTOR,
   INVALID_REQUEST,
+  NOT_ENOUGH_REPLICAS,
   POLICY_VIOLATION,
   TOPIC_ALREADY_EXISTS,
 } from '../../../base/wire/errors.ts'
@@ -13,7 +14,6 @@ import type { CreateTopicsRequest } from '../../../base/wire/messages/19-create-
 import { isInternalTopic } from '../../../base/wire/topic-names.ts'
 import { checkInternalTopic, checkNewTopicConfigs, type Refused } from '../../config/alter.ts'
 import { type DescribedSetting, describeTopic } from '../../config/describe.ts'
-import type { Settings } from '../../config/settings.ts'
 import type { View } from '../controller/decision.ts'
 import { isActive, type MetadataImage, RESOURCE } from '../image/image.ts'
 import { type MetadataRecord, NO_LEADER } from '../image/records.ts'
@@ -21,6 +21,7 @@ import { directoryOn } from '../partitions/cluster-rules.ts'
 import { dedicatedNodes } from '../placement/cluster-layout.ts'
 import type { Layout } from '../placement/layout.ts'
 import { type PlacementRequest, placePartitions } from '../placement/planner.ts'
+import { DEFAULT_REPLICAS, defaultReplicas } from './default-replicas.ts'
 import { checkCollision, checkTopicName, type LowerCaseNames } from './topic-names.ts'
 
 export type NewTopic = CreateTopicsRequest['topics'][number]
@@ -35,9 +36,7 @@ export interface TopicPlan {
 }
 
 /** The inputs for planning the topics of one request. */
-export interface PlanContext {
-  readonly image: MetadataImage
-  readonly settings: Settings
+export interface PlanContext extends Pick<View, 'image' | 'settings' | 'voterIds'> {
   readonly random: Random
   /** The load of the nodes, including the topics created earlier in the same decision. */
   layout(): Layout
@@ -113,7 +112,7 @@ function checkIsNew(name: string, image: MetadataImage): Refused | undefined {
 
 /** Assigns replicas automatically. A count of -1 selects the broker's default. */
 function placed(topic: NewTopic, context: PlanContext): Assignments | Refused {
-  const { settings, random } = context
+  const { image, settings, voterIds, random } = context
   if (topic.replicationFactor === 0 || topic.replicationFactor < -1) {
     const message = 'Replication factor must be larger than 0, or -1 to use the default value.'
     return { error: INVALID_REPLICATION_FACTOR, message }
@@ -124,10 +123,15 @@ function placed(topic: NewTopic, context: PlanContext): Assignments | Refused {
   }
   const count = topic.numPartitions === -1 ? settings.number('num.partitions') : topic.numPartitions
   if (count > context.partitionsLeft) return TOO_MANY
-  const replicationFactor =
-    topic.replicationFactor === -1
-      ? settings.number('default.replication.factor')
-      : topic.replicationFactor
+  const isDefault = topic.replicationFactor === -1
+  const replicationFactor = isDefault ? defaultReplicas(context) : topic.replicationFactor
+  if (isDefault && !settings.isSet(DEFAULT_REPLICAS) && image.brokers.size < replicationFactor) {
+    const missing = voterIds.filter((id) => !image.brokers.has(id)).map((id) => `node ${id}`)
+    const message =
+      `Topic '${topic.name}' needs ${replicationFactor} replica(s), but not all voters have ` +
+      `registered yet. Start ${missing.join(' and ')}, or give the topic a replication factor.`
+    return { error: NOT_ENOUGH_REPLICAS, message }
+  }
   return placeOn(context.layout(), { count, replicationFactor, existing: [], random })
 }
 

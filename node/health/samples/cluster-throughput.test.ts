@@ -190,7 +190,6 @@ function settingsOf(id: number) {
     {
       'controller.quorum.voters': VOTERS,
       'num.partitions': '3',
-      'default.replication.factor': '3',
     },
   )
 }

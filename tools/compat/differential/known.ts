@@ -67,6 +67,11 @@ export const KNOWN: readonly Known[] = [
   },
   {
     request: /DescribeConfigs/,
+    path: /\.configs\.default\.replication\.factor\.synonyms/,
+    reason: 'default.replication.factor is 3, capped at the number of nodes',
+  },
+  {
+    request: /DescribeConfigs/,
     path: /\.configs\.(controller\.listener\.names|process\.roles)\.synonyms/,
     kafka: /^absent$/,
     reason: 'settings that Kafka requires have a default',

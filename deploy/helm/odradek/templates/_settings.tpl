@@ -6,7 +6,6 @@ controller.listener.names=CONTROLLER
 controller.quorum.voters={{ include "odradek.voters" . }}
 listener.security.protocol.map={{ $protocol }}:{{ $protocol }},EXTERNAL:{{ $protocol }},CONTROLLER:{{ ternary "SSL" "PLAINTEXT" .Values.tls.enabled }}
 log.dirs=/var/lib/odradek/data
-default.replication.factor={{ min 3 (int .Values.nodes) }}
 http.address=:{{ .Values.ports.http }}
 http.insecure=true
 {{- if .Values.tls.enabled }}
