@@ -80,10 +80,12 @@ export const GROUP_SETTINGS: readonly Setting[] = [
   ),
   text(
     'share.isolation.level',
-    'read_uncommitted',
+    'read_committed',
     oneOf('read_committed', 'read_uncommitted'),
     CLUSTER,
-  ).is('With `read_committed`, the records of open and aborted transactions are not delivered.'),
+  ).is('With `read_committed`, the records of open and aborted transactions are not delivered.', {
+    kafkaDefault: 'read_uncommitted',
+  }),
   text('share.ordering', 'none', oneOf('none', 'key'), CLUSTER).is(
     'With `key`, a record is not delivered while an earlier record with the same key in its ' +
       'partition is unfinished.',

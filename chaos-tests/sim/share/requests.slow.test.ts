@@ -7,6 +7,7 @@ import { createPartitions } from '../../../base/wire/messages/37-create-partitio
 import { deleteGroups } from '../../../base/wire/messages/42-delete-groups.ts'
 import { alterClientQuotas } from '../../../base/wire/messages/49-alter-client-quotas.ts'
 import { alterShareGroupOffsets } from '../../../base/wire/messages/91-alter-share-group-offsets.ts'
+import { TransactionalProducer } from '../../../libraries/client/transactional-producer.ts'
 import { Operated } from '../scenarios/operated-cluster.ts'
 import { ACCEPT, type Ack, configure, GROUP, Member, positionsOf, REJECT, RENEW } from './member.ts'
 
@@ -65,6 +66,25 @@ describe('chaos-tests/sim: share groups', () => {
     await all.ask(member.client.close())
     assert.deepEqual(await offsetsOf(all, other), [0, 2])
   })
+
+  scenario(
+    'delivers no record of an open or aborted transaction by default',
+    async (all, member) => {
+      const producer = new TransactionalProducer(all.connect(), { transactionalId: 'tx' })
+      await all.ask(producer.open())
+      const delivered = []
+      for (const end of ['abort', 'commit'] as const) {
+        producer.begin()
+        await all.ask(producer.send('jobs', [{ value: Buffer.from(end) }]))
+        delivered.push(await offsetsOf(all, member))
+        await all.ask(producer[end]())
+        await all.cluster.sim.runFor(1000)
+        delivered.push(await offsetsOf(all, member))
+      }
+      // Offset 3 is aborted, and offset 4 is its marker.
+      assert.deepEqual(delivered, [[], [], [], [5]])
+    },
+  )
 
   scenario('rejects a late request from before a member reconnected', async (all, member) => {
     const reconnected = memberOf(all, member.memberId)

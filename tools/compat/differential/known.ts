@@ -72,6 +72,12 @@ export const KNOWN: readonly Known[] = [
   },
   {
     request: /DescribeConfigs/,
+    path: /\.configs\.share\.isolation\.level\./,
+    kafka: /read_uncommitted/,
+    reason: 'share groups skip aborted records by default',
+  },
+  {
+    request: /DescribeConfigs/,
     path: /\.configs\.(controller\.listener\.names|process\.roles)\.synonyms/,
     kafka: /^absent$/,
     reason: 'settings that Kafka requires have a default',
