@@ -54,6 +54,7 @@ export class Slices {
   readonly #share: number
   #endMs: number
   #rest: Promise<void> | undefined = undefined
+  #admitted: Promise<void> | undefined = undefined
 
   /** A slice lasts `sliceMs`, or `share` of the rest before it if that is longer. */
   constructor(clock: Clock, sliceMs = SLICE_MS, share = 0) {
@@ -84,6 +85,13 @@ export class Slices {
     }
   }
 
+  /** Paces a burst of callers. They resume in order, each in a slice that has time left. */
+  admit(): Promise<void> {
+    const previous = this.#admitted ?? Promise.resolve()
+    this.#admitted = previous.then(() => (this.isOver() ? this.rest() : undefined))
+    return this.#admitted
+  }
+
   /** Yields to the event loop, and starts the next slice. */
   rest(): Promise<void> {
     this.#rest ??= new Promise((resolve) => {
@@ -105,18 +113,20 @@ export class Slices {
  */
 export class SlicedTasks {
   readonly #clock: Clock
+  readonly #sliceMs: number
   readonly #waiting: Iterator<void>[] = []
   #usedMs = 0
   #isScheduled = false
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, sliceMs = SHARED_SLICE_MS) {
     this.#clock = clock
+    this.#sliceMs = sliceMs
   }
 
   /** Advances `work` immediately if this turn has time left, and finishes it in later ones. */
   run(work: Iterator<void>): void {
     let isDone = false
-    while (!isDone && this.#usedMs < SHARED_SLICE_MS) {
+    while (!isDone && this.#usedMs < this.#sliceMs) {
       const startMs = this.#clock.monotonicMs()
       isDone = work.next().done === true
       this.#usedMs += this.#clock.monotonicMs() - startMs
@@ -130,7 +140,7 @@ export class SlicedTasks {
   #startTurn(): void {
     this.#isScheduled = false
     this.#usedMs = 0
-    while (this.#waiting.length > 0 && this.#usedMs < SHARED_SLICE_MS)
+    while (this.#waiting.length > 0 && this.#usedMs < this.#sliceMs)
       this.run(this.#waiting.shift()!)
   }
 }

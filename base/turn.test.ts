@@ -3,19 +3,10 @@ import { SimClock } from './sim/clock.ts'
 import { Scheduler } from './sim/scheduler.ts'
 import { Turn } from './turn.ts'
 
-/** A clock that also advances while work is being done. */
-class BusyClock extends SimClock {
-  busyMs = 0
-
-  override monotonicMs(): number {
-    return super.monotonicMs() + this.busyMs
-  }
-}
-
 describe('base/turn', () => {
   it('spreads slow flushes over turns, and sends responses in between', async () => {
     const scheduler = new Scheduler()
-    const clock = new BusyClock(scheduler)
+    const clock = new SimClock(scheduler)
     const turn = new Turn(clock)
     const order: string[] = []
     for (let i = 0; i < 1000; i++) {

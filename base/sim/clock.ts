@@ -21,6 +21,8 @@ export class SimClock implements Clock {
   offsetMs = 0
   /** The drift of the wall clock, in milliseconds per second of virtual time. */
   skewMsPerSecond = 0
+  /** Added to the monotonic clock. A test raises it to stand for work that takes time. */
+  busyMs = 0
   /** The number of timers that have neither fired nor been cancelled. */
   pendingTimers = 0
   readonly #scheduler: Scheduler
@@ -42,7 +44,7 @@ export class SimClock implements Clock {
   }
 
   monotonicMs(): number {
-    return this.#scheduler.nowUs / 1000
+    return this.#scheduler.nowUs / 1000 + this.busyMs
   }
 
   after(delayMs: number, run: () => void): Timer {

@@ -3,21 +3,22 @@
  * has led. A request for a group or transaction is routed to the shard for its key.
  */
 import { assert } from '../../base/assert.ts'
-import { Slices } from '../../base/slices.ts'
 import {
   COORDINATOR_LOAD_IN_PROGRESS,
   COORDINATOR_NOT_AVAILABLE,
   NONE,
 } from '../../base/wire/errors.ts'
 import type { CoordinatorLog } from './log.ts'
-import { Shard, type ShardDeps, type StateMachine } from './shard.ts'
+import { Shard, type ShardDeps, type ShardSlices, type StateMachine, shardSlices } from './shard.ts'
 
 export class CoordinatorRuntime<S extends StateMachine<R>, R> {
   readonly #deps: ShardDeps<S, R>
+  readonly #slices: ShardSlices
   readonly #shards = new Map<number, Shard<S, R>>()
 
   constructor(deps: ShardDeps<S, R>) {
-    this.#deps = { ...deps, loadSlices: new Slices(deps.clock) }
+    this.#deps = deps
+    this.#slices = shardSlices(deps.clock)
   }
 
   onLeadership(partition: number, log: CoordinatorLog): void {
@@ -27,7 +28,7 @@ export class CoordinatorRuntime<S extends StateMachine<R>, R> {
     )
     let shard = this.#shards.get(partition)
     if (shard === undefined) {
-      shard = new Shard(partition, this.#deps)
+      shard = new Shard(partition, this.#deps, this.#slices)
       this.#shards.set(partition, shard)
     }
     assert(shard.partition === partition, 'the shard must belong to this partition')

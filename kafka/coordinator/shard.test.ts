@@ -84,6 +84,27 @@ describe('a coordinator shard', () => {
     assert.equal(await read('a'), reject(NOT_COORDINATOR))
   })
 
+  it('sweeps in slices, and stops when its term ends', async () => {
+    const { scheduler, clock, shard, load } = setUp()
+    await load()
+    let [visited, finished] = [0, 0]
+    function* changes(): Generator<[string, number][]> {
+      for (let i = 0; i < 100; i++) {
+        clock.busyMs++
+        yield [[`${i}`, ++visited]]
+      }
+    }
+    shard.sweep(changes(), () => finished++)
+    assert.equal(visited, 1)
+    await scheduler.runFor(100)
+    assert.deepEqual([shard.state!.values.size, finished], [100, 1])
+    shard.sweep(changes(), () => finished++)
+    shard.resign()
+    await load()
+    await scheduler.runFor(100)
+    assert.deepEqual([visited, finished], [101, 1])
+  })
+
   it('returns NOT_COORDINATOR until it leads, and LOAD_IN_PROGRESS while it loads', async () => {
     const { scheduler, shard, log, add } = setUp()
     assert.equal(await add('a'), reject(16))

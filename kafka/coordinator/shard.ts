@@ -12,7 +12,7 @@ import { assert } from '../../base/assert.ts'
 import { Backoff } from '../../base/backoff.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
-import type { Slices } from '../../base/slices.ts'
+import { SlicedTasks, Slices, type Steps } from '../../base/slices.ts'
 import type { Flushable, Turn } from '../../base/turn.ts'
 import { BATCH_HEADER_BYTES } from '../../base/wire/batch/batch-validation.ts'
 import { encodeBatch, type NewRecord } from '../../base/wire/batch/records.ts'
@@ -73,6 +73,39 @@ export interface ShardPort<R> {
   readonly timers: Timers
   /** Applies a change that no request is waiting for, such as one from a timer. */
   apply(change: Change<R> | undefined): void
+  /**
+   * Applies each list of records as it is generated, in slices, and then calls `onDone`. The sweep
+   * ends early with the term.
+   */
+  sweep(changes: Iterable<readonly R[]>, onDone?: () => void): void
+}
+
+const SWEEP_SLICE_MS = 1
+
+/** The shards of a coordinator share these, because they load, sweep and time out together. */
+export interface ShardSlices {
+  readonly loads: Slices
+  readonly sweeps: SlicedTasks
+  readonly timers: SlicedTasks
+}
+
+export function shardSlices(clock: Clock): ShardSlices {
+  return {
+    loads: new Slices(clock),
+    sweeps: new SlicedTasks(clock, SWEEP_SLICE_MS),
+    timers: new SlicedTasks(clock),
+  }
+}
+
+/** Sweeps the state after each pause of `everyMs`, until the term ends. */
+export function sweepEvery<R>(
+  port: ShardPort<R>,
+  everyMs: number,
+  changes: () => Iterable<readonly R[]>,
+): void {
+  const schedule = () => port.timers.set(task, everyMs)
+  const task: ScheduledTask = new ScheduledTask(() => port.sweep(changes(), schedule))
+  schedule()
 }
 
 export type HeapShortage = (bytes: number) => string | undefined
@@ -92,8 +125,6 @@ export interface ShardDeps<S extends StateMachine<R>, R> {
   readonly maybe?: (name: string) => boolean
   /** Returns an error message if the heap cannot hold this many more bytes of stored state. */
   readonly heapShortage?: HeapShortage | undefined
-  /** Shared by the shards of a coordinator, which all load at the same time after a failover. */
-  readonly loadSlices?: Slices
   makeState(port: ShardPort<R>): S
   /** Called when the state is loaded, before it serves a request. */
   onActivated?(partition: number, state: S, log: CoordinatorLog): void
@@ -136,6 +167,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   readonly partition: number
   queued = false
   #deps: ShardDeps<S, R>
+  readonly #slices: ShardSlices
   #phase: Phase = 'unloaded'
   #log: CoordinatorLog | undefined
   #epoch = -1
@@ -156,10 +188,11 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   #unloadedBytes = 0
   #checkedBytes = 0
 
-  constructor(partition: number, deps: ShardDeps<S, R>) {
+  constructor(partition: number, deps: ShardDeps<S, R>, slices = shardSlices(deps.clock)) {
+    this.#slices = slices
     this.partition = partition
     this.#deps = deps
-    this.#timers = new Timers(deps.clock)
+    this.#timers = new Timers(deps.clock, slices.timers)
     this.#overdue = new ScheduledTask(() => this.#expire())
     this.#linger = new ScheduledTask(() => this.#scheduleAppend())
   }
@@ -263,6 +296,20 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     if (change === undefined || change.records.length === 0) return
     assert(this.#phase === 'active', 'the shard must be active to change state')
     this.#write(change, () => {})
+  }
+
+  sweep(changes: Iterable<readonly R[]>, onDone?: () => void): void {
+    this.#slices.sweeps.run(this.#sweepSteps(this.#term, changes, onDone))
+  }
+
+  *#sweepSteps(term: number, changes: Iterable<readonly R[]>, onDone?: () => void): Steps<void> {
+    if (this.#term !== term) return
+    for (const records of changes) {
+      this.apply({ records, response: undefined })
+      yield
+      if (this.#term !== term) return
+    }
+    onDone?.()
   }
 
   /**
@@ -500,7 +547,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     this.#records = []
     for (const batch of lost) for (const waiting of batch?.waiting ?? []) waiting.settle(error)
     this.#timers.close()
-    this.#timers = new Timers(this.#deps.clock)
+    this.#timers = new Timers(this.#deps.clock, this.#slices.timers)
     this.#overdue = new ScheduledTask(() => this.#expire())
     this.#linger = new ScheduledTask(() => this.#scheduleAppend())
     const state = this.#state
@@ -531,7 +578,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     loadLog({
       log,
       clock: this.#deps.clock,
-      slices: this.#deps.loadSlices,
+      slices: this.#slices.loads,
       isWanted: () => this.#term === term,
       replay: (key, value, transaction) => this.#replay(key, value, transaction),
       endTransaction: (producerId, isCommit) => {

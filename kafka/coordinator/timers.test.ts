@@ -56,6 +56,30 @@ describe('timers', () => {
     assert.equal(expired, 10_000)
   })
 
+  it('runs a burst in slices, and skips what is postponed or cancelled meanwhile', async () => {
+    const scheduler = new Scheduler()
+    const clock = new SimClock(scheduler)
+    const timers = new Timers(clock)
+    const ran: ScheduledTask[] = []
+    const tasks = Array.from({ length: 100 }, () => {
+      const task: ScheduledTask = new ScheduledTask(() => {
+        clock.busyMs++
+        ran.push(task)
+      })
+      timers.set(task, 1000)
+      return task
+    })
+    await scheduler.runUntil(() => ran.length > 0, 2000)
+    assert.equal(ran.length, 5)
+    const [postponed, cancelled] = tasks.filter((task) => !ran.includes(task))
+    timers.set(postponed!, 10_000)
+    timers.cancel(cancelled!)
+    await scheduler.runFor(1)
+    assert.equal(ran.length, 98)
+    await scheduler.runFor(11_000)
+    assert.deepEqual(ran.slice(98), [postponed])
+  })
+
   it('does nothing after it is closed', async () => {
     const { scheduler, timers } = setUp()
     const never = new ScheduledTask(() => assert.fail('ran'))

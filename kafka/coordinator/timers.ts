@@ -1,12 +1,14 @@
 /**
  * Runs many deadlines on one timer, using a min-heap. Postponing a deadline, as every heartbeat
  * does, only writes a field: the entry stays in place until it reaches the top of the heap, and is
- * repositioned then.
+ * repositioned then. Deadlines that fall due together, as sessions do after a failover, run in
+ * slices.
  *
  * Invariant: an entry's heap key is never later than its deadline, so its position cannot delay it.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
+import { SlicedTasks, type Steps } from '../../base/slices.ts'
 
 /**
  * Deadlines that are at least a second away are rounded up to a multiple of this, so that many of
@@ -36,14 +38,16 @@ export class ScheduledTask {
 
 export class Timers {
   readonly #clock: Clock
+  readonly #slices: SlicedTasks
   readonly #heap: ScheduledTask[] = []
   #timer: Timer | undefined
   #timerMs = 0
   #isClosed = false
   #isRunning = false
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, slices = new SlicedTasks(clock)) {
     this.#clock = clock
+    this.#slices = slices
   }
 
   /** Number of pending deadlines. */
@@ -103,6 +107,10 @@ export class Timers {
   #fire(): void {
     this.#timer = undefined
     this.#isRunning = true
+    this.#slices.run(this.#runDue())
+  }
+
+  *#runDue(): Steps<void> {
     const nowMs = this.#clock.monotonicMs()
     for (let first = this.#heap[0]; first !== undefined; first = this.#heap[0]) {
       if (first.placedMs > nowMs) break
@@ -115,6 +123,7 @@ export class Timers {
       this.#remove(first)
       first.atMs = UNSET
       first.run()
+      yield
     }
     this.#isRunning = false
     this.#arm()

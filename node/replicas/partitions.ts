@@ -35,7 +35,6 @@ import { Partition } from '../../replication/partition.ts'
 import type { ReplicationProbe } from '../../replication/probe.ts'
 import { copyRange, noCopy } from '../../replication/repair/range-copy.ts'
 import type { Replica } from '../../replication/role.ts'
-import { Starts } from '../../storage/log/concurrency.ts'
 import type { PartitionLog } from '../../storage/log/partition-log.ts'
 import type { RangeCopy, RangeRequest } from '../../storage/log/repair/range-messages.ts'
 import type { TierAccess } from '../../storage/tier/reader.ts'
@@ -132,7 +131,7 @@ export class Partitions implements DataPort {
    */
   readonly #queues = new Map<string, Promise<void>>()
   /** Paces log creation and deletion, since one metadata change may affect thousands of logs. */
-  readonly #starts: Starts
+  readonly #starts: Slices
   readonly #disowned: DisownedLogs
   readonly #evidence: ReplicaEvidence
   /** The last image without the registration of this process. */
@@ -146,7 +145,7 @@ export class Partitions implements DataPort {
     this.#image = image
     const { nodeId, clock, turn, logger, probe, controller, openStream } = deps
     const brokerEpoch = () => this.#brokerEpoch
-    this.#starts = new Starts(clock)
+    this.#starts = new Slices(clock)
     this.#waiting = new PeriodicChecks({
       clock,
       everyMs: SWEEP_MS,
@@ -581,7 +580,7 @@ export class Partitions implements DataPort {
 
   /** Hosts the replica if it is still assigned, or returns what prevents that. */
   async #open(hosted: HostedTopic, index: number): Promise<Obstacle | undefined> {
-    await this.#starts.wait()
+    await this.#starts.admit()
     if (this.#imageOf(hosted, index) === undefined) return undefined
     // A later image will show which of the two topics was deleted.
     if (this.#disowned.isOfAnother(hosted, index)) return 'name-taken'
@@ -777,7 +776,7 @@ export class Partitions implements DataPort {
         if (this.#disowned.isOfAnother(hosted, index)) continue
       }
       this.#queue(hosted, index, async () => {
-        await this.#starts.wait()
+        await this.#starts.admit()
         await this.#disowned.onTopicGone(hosted, index, why)
       })
     }

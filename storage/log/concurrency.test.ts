@@ -1,8 +1,5 @@
 import assert from 'node:assert/strict'
-import { SimClock } from '../../base/sim/clock.ts'
-import { Scheduler } from '../../base/sim/scheduler.ts'
-import { Slices } from '../../base/slices.ts'
-import { Lock, SharedWork, Starts } from './concurrency.ts'
+import { Lock, SharedWork } from './concurrency.ts'
 
 describe('storage/log/concurrency: SharedWork', () => {
   it('shares one further run among the calls that arrive during a run', async () => {
@@ -59,69 +56,5 @@ describe('storage/log/concurrency: Lock', () => {
     assert.deepEqual(order.toSorted(), [0, 1, 3, 4, 5])
     await lock.settled()
     assert.ok(!lock.isBusy)
-  })
-})
-
-/** A clock that also advances while work is being done. */
-class BusyClock extends SimClock {
-  busyMs = 0
-
-  override monotonicMs(): number {
-    return super.monotonicMs() + this.busyMs
-  }
-}
-
-describe('storage/log/concurrency: bursts of thousands of operations', () => {
-  /** The largest amount of work done between two event loop turns. */
-  async function longestTurn(begin: (clock: BusyClock) => Promise<unknown>): Promise<number> {
-    const scheduler = new Scheduler()
-    const clock = new BusyClock(scheduler)
-    let longestMs = 0
-    let seenMs = 0
-    const look = () => {
-      longestMs = Math.max(longestMs, clock.busyMs - seenMs)
-      seenMs = clock.busyMs
-    }
-    const watch = () => {
-      look()
-      clock.soon(watch)
-    }
-    watch()
-    await scheduler.complete(begin(clock))
-    look()
-    return longestMs
-  }
-
-  it('yields to the event loop between starts, and keeps their order', async () => {
-    const order: number[] = []
-    const longestMs = await longestTurn((clock) => {
-      const starts = new Starts(clock)
-      const run = async (i: number) => {
-        await starts.wait()
-        clock.busyMs += 0.5
-        order.push(i)
-      }
-      return Promise.all(Array.from({ length: 500 }, (_, i) => run(i)))
-    })
-    assert.deepEqual(
-      order,
-      Array.from({ length: 500 }, (_, i) => i),
-    )
-    assert.ok(longestMs <= 5, `held for ${longestMs} ms`)
-  })
-
-  it('gives workers that share a time slice no more time than one worker', async () => {
-    const longestMs = await longestTurn((clock) => {
-      const slices = new Slices(clock)
-      let left = 500
-      const worker = async () => {
-        while (left-- > 0) {
-          clock.busyMs += 0.5
-          if (slices.isOver()) await slices.rest()
-        }
-      }
-      return Promise.all(Array.from({ length: 16 }, worker))
-    })
-    assert.ok(longestMs <= 12, `held for ${longestMs} ms`)
   })
 })

@@ -1,12 +1,10 @@
 /**
- * Concurrency primitives for background work: `SharedWork` coalesces calls, `Lock` is a mutex,
- * `Slots` is a semaphore, and `Starts` yields to the event loop during a burst.
+ * Concurrency primitives for background work: `SharedWork` coalesces calls, `Lock` is a mutex, and
+ * `Slots` is a semaphore.
  */
 
 import { assert } from '../../base/assert.ts'
-import type { Clock } from '../../base/clock.ts'
 import { isShortage } from '../../base/errors.ts'
-import { Slices } from '../../base/slices.ts'
 
 /**
  * Runs one operation at a time. All calls that arrive during a run share the next run.
@@ -126,38 +124,4 @@ export async function allOf(work: readonly Promise<unknown>[]): Promise<void> {
   // Callers retry after a shortage of disk space or file descriptors, so throw any other error
   // first. A shortage must not hide a failed fsync.
   if (errors.length > 0) throw errors.find((error) => !isShortage(error)) ?? errors[0]
-}
-
-/**
- * Paces a burst of operations. Calls to `wait` resolve in order, and the event loop gets a turn
- * whenever the resumed callers have used up a time slice.
- */
-export class Starts {
-  readonly #clock: Clock
-  #waiting: (() => void)[] = []
-  #isRunning = false
-
-  constructor(clock: Clock) {
-    this.#clock = clock
-  }
-
-  wait(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#waiting.push(resolve)
-      if (!this.#isRunning) void this.#run()
-    })
-  }
-
-  async #run(): Promise<void> {
-    this.#isRunning = true
-    const slices = new Slices(this.#clock)
-    while (this.#waiting.length > 0) {
-      for (const start of this.#waiting.splice(0)) {
-        if (slices.isOver()) await slices.rest()
-        start()
-        await undefined // Let the resumed caller run before the clock is checked again.
-      }
-    }
-    this.#isRunning = false
-  }
 }

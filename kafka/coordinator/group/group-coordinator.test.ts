@@ -81,7 +81,7 @@ describe('the group coordinator', () => {
     await leading
   })
 
-  it('lists many or long group IDs in several turns', async () => {
+  it('lists groups in several turns if that takes long', async () => {
     const w = new GroupWorld()
     await w.lead()
     for (const letter of 'abcd') await w.complete(w.commit(1, { groupId: letter.repeat(32_000) }))
@@ -89,6 +89,7 @@ describe('the group coordinator', () => {
     const turns = new Set<number>()
     const mayDescribe = () => {
       w.clock.soon(() => turn++)
+      w.clock.busyMs += 1
       turns.add(turn)
       return true
     }

@@ -11,7 +11,7 @@ import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { Logger } from '../../../base/logger.ts'
 import type { Random } from '../../../base/random.ts'
-import { SlicedTasks } from '../../../base/slices.ts'
+import { SlicedTasks, Slices } from '../../../base/slices.ts'
 import type { Turn } from '../../../base/turn.ts'
 import { partitionOf } from '../../../base/wire/coordinator-partition.ts'
 import {
@@ -94,13 +94,10 @@ import { CoordinatorProbe } from '../probe.ts'
 import { fitsInRecord } from '../record-strings.ts'
 import { CoordinatorRuntime } from '../runtime.ts'
 import type { HeapShortage, Shard, ShardSize } from '../shard.ts'
-import { itemsOf, visitInSlices } from '../slices.ts'
-import { Sweeps } from '../sweeps.ts'
-import { TurnBudget } from '../turn-budget.ts'
 import type { ClusterChange, ClusterView } from './cluster-view.ts'
 import { ConsumerApis } from './consumer/consumer-apis.ts'
 import { Patterns } from './consumer/patterns.ts'
-import type { CommitTopic, Group } from './group.ts'
+import type { CommitTopic } from './group.ts'
 import {
   describe,
   describeError,
@@ -152,7 +149,6 @@ const GROUP_ERRORS_SINCE = 6
 const ADDS_GROUP_SINCE = 5
 const KNOWS_ABORTABLE_SINCE = 4
 const ADMISSIONS_MAX = 5
-const EXPIRIES_PER_TURN = 100
 
 export class GroupCoordinator implements GroupsPort, Coordinator {
   readonly topic = OFFSETS_TOPIC
@@ -182,8 +178,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     const patterns = new Patterns()
     this.#consumerApis = new ConsumerApis({ random, options, patterns, shardOf, admitMember })
     const { probe } = this
-    const expiries = new TurnBudget(clock, EXPIRIES_PER_TURN)
-    const pacing = { expiries, slices: new SlicedTasks(clock), sweeps: new Sweeps(clock) }
+    const slices = new SlicedTasks(clock)
     const groupDeps = { clock, expiryMs, random, logger, probe, options, cluster, patterns }
     this.#runtime = new CoordinatorRuntime<Groups, GroupRecord>({
       clock,
@@ -195,7 +190,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       ...(deps.maybe && { maybe: deps.maybe }),
       heapShortage: deps.heapShortage,
       makeState: (port) =>
-        new Groups({ ...groupDeps, ...pacing, history: new RebalanceHistory(clock) }, port),
+        new Groups({ ...groupDeps, slices, history: new RebalanceHistory(clock) }, port),
       onActivated: (partition, groups, log) => {
         this.lateRequests.onActivated(partition, (id) => progressOf(Number(id), groups, log))
       },
@@ -537,14 +532,16 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     mayDescribe: (groupId: string) => boolean,
   ): Promise<ListGroupsResponse> {
     const filter = new GroupFilter(request.statesFilter, request.typesFilter)
-    const shards = [...this.#runtime.shards()]
+    const states = [...this.#runtime.shards()].flatMap(({ state }) => state ?? [])
     const { listingError } = this.#runtime
     if (listingError !== NONE) return { errorCode: listingError, groups: [] }
     const groups = groupListing(apiVersion)
-    await visitInSlices(this.#clock, itemsOf<Group>(shards.map(({ state }) => state)), (group) => {
-      if (filter.passes(group) && mayDescribe(group.groupId)) groups.push(list(group))
-      return group.groupId.length
-    })
+    const slices = new Slices(this.#clock)
+    for (const state of states) {
+      await slices.each(state.all(), (group) => {
+        if (filter.passes(group) && mayDescribe(group.groupId)) groups.push(list(group))
+      })
+    }
     return { errorCode: NONE, groups: groups.finish() }
   }
 

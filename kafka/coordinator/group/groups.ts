@@ -29,7 +29,7 @@ import {
   response,
   UNCHANGED,
 } from '../decision.ts'
-import type { ShardPort, StateMachine } from '../shard.ts'
+import { type ShardPort, type StateMachine, sweepEvery } from '../shard.ts'
 import { ClassicStore } from './classic-store.ts'
 import type { ClusterChange, ClusterView } from './cluster-view.ts'
 import { ConsumerStore } from './consumer/consumer-store.ts'
@@ -165,13 +165,7 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
     for (const store of this.#stores) store.activate()
     for (const groupId of this.offsets.groupIds()) this.#ensureGroup(groupId)
     for (const { group } of this.pending.all()) this.#ensureGroup(group)
-    const { sweeps, options } = this.#deps
-    sweeps.repeat(
-      this.#port,
-      options.offsetsRetentionCheckMs,
-      () => this.all(),
-      (group) => this.#expire(group),
-    )
+    sweepEvery(this.#port, this.#deps.options.offsetsRetentionCheckMs, () => this.#expireAll())
   }
 
   deactivate(error: number): void {
@@ -322,8 +316,12 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
 
   /** Writes the records itself, in a sweep. */
   deleteTopics(topics: readonly { name: string; topicId: string }[]): GroupChange {
-    this.#deps.sweeps.run(this.#port, this.#offsetRules.deleteTopics(topics), (records) => records)
+    this.#port.sweep(this.#offsetRules.deleteTopics(topics))
     return UNCHANGED
+  }
+
+  *#expireAll(): Generator<GroupRecord[]> {
+    for (const group of this.all()) yield this.#expire(group)
   }
 
   /** Returns tombstones for expired offsets, and for an empty group that has no offsets left. */

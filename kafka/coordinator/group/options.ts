@@ -5,8 +5,6 @@ import type { Random } from '../../../base/random.ts'
 import type { SlicedTasks } from '../../../base/slices.ts'
 import type { RequestContext } from '../../api/define.ts'
 import type { CoordinatorProbe } from '../probe.ts'
-import type { Sweeps } from '../sweeps.ts'
-import type { TurnBudget } from '../turn-budget.ts'
 import type { ClusterView } from './cluster-view.ts'
 import type { Patterns } from './consumer/patterns.ts'
 import type { RebalanceHistory } from './rebalance-history.ts'
@@ -81,9 +79,6 @@ export interface GroupDeps {
   readonly options: GroupOptions
   readonly cluster: ClusterView
   readonly patterns: Patterns
-  /** Spreads out the removal of members that expire together. */
-  readonly expiries: TurnBudget
-  readonly sweeps: Sweeps
   /** Limits the time that matching topics against regular expressions takes in each turn. */
   readonly slices: SlicedTasks
   /** Belongs to one term of one shard. */

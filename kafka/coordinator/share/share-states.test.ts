@@ -15,7 +15,7 @@ const OPTIONS = { updatesPerSnapshot: 500, pruneIntervalMs: 1000, writeTimeoutMs
 /** Returns a function that decides an operation and replays its records through their codec. */
 function coordinator() {
   const clock = new SimClock(new Scheduler())
-  const port = { partition: 0, epoch: 0, timers: new Timers(clock), apply() {} }
+  const port = { partition: 0, epoch: 0, timers: new Timers(clock), apply() {}, sweep() {} }
   const states = new ShareStates({ clock, options: OPTIONS, hasTopic: () => true }, port)
   const log = { logEndOffset: 0 }
   states.attach(log as CoordinatorLog)

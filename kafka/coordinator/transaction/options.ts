@@ -1,6 +1,5 @@
 /** Settings and dependencies of the transaction state machine. */
 import type { Clock } from '../../../base/clock.ts'
-import type { Sweeps } from '../sweeps.ts'
 import type { Partitions } from './records.ts'
 
 export interface TransactionOptions {
@@ -55,7 +54,6 @@ export interface TransactionDeps {
   expiryMs(): number
   readonly options: TransactionOptions
   readonly markers: MarkerWriter
-  readonly sweeps: Sweeps
   readonly probe: TransactionProbe
 }
 

@@ -8,6 +8,7 @@
 import type { Clock } from '../../../base/clock.ts'
 import type { Logger } from '../../../base/logger.ts'
 import { type Pattern, patternOf } from '../../../base/pattern.ts'
+import { Slices } from '../../../base/slices.ts'
 import type { Turn } from '../../../base/turn.ts'
 import { partitionOf } from '../../../base/wire/coordinator-partition.ts'
 import {
@@ -59,8 +60,6 @@ import { CoordinatorProbe } from '../probe.ts'
 import { fitsInRecord } from '../record-strings.ts'
 import { CoordinatorRuntime } from '../runtime.ts'
 import type { HeapShortage, Shard, ShardSize } from '../shard.ts'
-import { itemsOf, visitInSlices } from '../slices.ts'
-import { Sweeps } from '../sweeps.ts'
 import {
   type MarkerProbe,
   type MarkerWriter,
@@ -152,8 +151,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     this.markers = markers
     this.lateRequests = new LateRequestGuard(clock)
     const { expiryMs = () => clock.nowMs() } = deps
-    const sweeps = new Sweeps(clock)
-    const stateDeps = { clock, expiryMs, options, markers, sweeps, probe: this.transactions }
+    const stateDeps = { clock, expiryMs, options, markers, probe: this.transactions }
     this.#runtime = new CoordinatorRuntime<Transactions, TransactionRecord>({
       clock,
       turn,
@@ -339,22 +337,22 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     if (listingError !== NONE) return { ...fail(listingError), unknownStateFilters }
     const cost = costPerCharacter(text)
     const transactionStates = transactionListing(apiVersion)
-    const all = itemsOf([...this.#runtime.shards()].map(({ state }) => state))
-    let isTooSlow = false
-    await visitInSlices(clock, all, ([transactionalId, transaction]) => {
-      const { length } = transactionalId
-      if (isTooSlow) return 0
-      if (!isListed(transaction) || !mayDescribe(transactionalId)) return length
-      // A single match cannot be interrupted.
-      isTooSlow = cost * length > MATCH_COST_MAX
-      if (isTooSlow) return 0
-      if (pattern.matches(transactionalId)) {
-        const { producerId, state: transactionState } = transaction
-        transactionStates.push({ transactionalId, producerId, transactionState })
+    const states = [...this.#runtime.shards()].flatMap(({ state }) => state ?? [])
+    const slices = new Slices(clock)
+    for (const state of states) {
+      for (const [transactionalId, transaction] of state.all()) {
+        if (isListed(transaction) && mayDescribe(transactionalId)) {
+          // A single match cannot be interrupted.
+          if (cost * transactionalId.length > MATCH_COST_MAX)
+            return fail(INVALID_REGULAR_EXPRESSION)
+          if (pattern.matches(transactionalId)) {
+            const { producerId, state: transactionState } = transaction
+            transactionStates.push({ transactionalId, producerId, transactionState })
+          }
+        }
+        if (slices.isOver()) await slices.rest()
       }
-      return cost * length
-    })
-    if (isTooSlow) return fail(INVALID_REGULAR_EXPRESSION)
+    }
     return { errorCode: NONE, unknownStateFilters, transactionStates: transactionStates.finish() }
   }
 

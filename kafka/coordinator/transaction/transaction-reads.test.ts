@@ -88,6 +88,7 @@ describe('DescribeTransactions and ListTransactions', () => {
     const turns = new Set<number>()
     const mayDescribe = () => {
       w.clock.soon(() => turn++)
+      w.clock.busyMs += 3
       turns.add(turn)
       return true
     }

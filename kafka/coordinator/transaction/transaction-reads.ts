@@ -1,6 +1,7 @@
 /** Helpers for DescribeTransactions and ListTransactions (KIP-664). */
 
 import type { Clock } from '../../../base/clock.ts'
+import { Slices, walk } from '../../../base/slices.ts'
 import { EncodedArray } from '../../../base/wire/encoded-array.ts'
 import { NONE, TRANSACTIONAL_ID_NOT_FOUND } from '../../../base/wire/errors.ts'
 import type { DescribeTransactionsResponse } from '../../../base/wire/messages/65-describe-transactions.ts'
@@ -9,7 +10,6 @@ import {
   type ListTransactionsResponse,
   listTransactions,
 } from '../../../base/wire/messages/66-list-transactions.ts'
-import { visitInSlices } from '../slices.ts'
 import { STATES, type Transaction, type TransactionState } from './records.ts'
 
 type Described = DescribeTransactionsResponse['transactionStates'][number]
@@ -67,10 +67,7 @@ export async function listFilter(
 ): Promise<(transaction: Transaction) => boolean> {
   const states = new Set(request.stateFilters)
   const producerIds = new Set<number>()
-  await visitInSlices(clock, request.producerIdFilters, (id) => {
-    producerIds.add(id)
-    return 0
-  })
+  await new Slices(clock).finish(walk(request.producerIdFilters, (id) => producerIds.add(id)))
   const nowMs = clock.nowMs()
   const { durationFilter } = request
   return ({ state, producerId, startedMs }) => {

@@ -19,7 +19,7 @@ import {
   TRANSACTION_ABORTABLE,
 } from '../../../base/wire/errors.ts'
 import { type Change, confirm, type Decision, response } from '../decision.ts'
-import type { ShardPort, StateMachine } from '../shard.ts'
+import { type ShardPort, type StateMachine, sweepEvery } from '../shard.ts'
 import { ScheduledTask } from '../timers.ts'
 import type { AbortReason, TransactionDeps } from './options.ts'
 import type { Partitions, Transaction, TransactionRecord, TransactionState } from './records.ts'
@@ -105,13 +105,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
       this.#watch(id, transaction)
       if (isEnding(transaction.state)) this.#writeMarkers(id)
     }
-    const { sweeps, options } = this.#deps
-    sweeps.repeat(
-      this.#port,
-      options.idExpirationCheckMs,
-      () => this.all(),
-      (entry) => this.#expire(...entry),
-    )
+    sweepEvery(this.#port, this.#deps.options.idExpirationCheckMs, () => this.#expireAll())
   }
 
   deactivate(): void {
@@ -438,6 +432,10 @@ export class Transactions implements StateMachine<TransactionRecord> {
         return undefined
       },
     }
+  }
+
+  *#expireAll(): Generator<TransactionRecord[]> {
+    for (const entry of this.all()) yield this.#expire(...entry)
   }
 
   /** Deletes a transactional ID that has been idle for `transactional.id.expiration.ms`. */

@@ -209,6 +209,12 @@ describe('ConsumerGroupHeartbeat', () => {
     await w.complete(Promise.all(joins))
     const { batches } = w.partitions[0]!
     const joined = batches.length
+    // Each reading of the clock stands for a little work.
+    const monotonicMs = w.clock.monotonicMs.bind(w.clock)
+    w.clock.monotonicMs = () => {
+      w.clock.busyMs += 0.02
+      return monotonicMs()
+    }
     await w.scheduler.runFor(61_000)
     assert.deepEqual([...w.coordinator.stats()], [])
     for (const batch of batches.slice(joined)) assert.ok(recordCountAt(batch, 0) < 700)
@@ -335,13 +341,10 @@ describe('regular expressions of a consumer group', () => {
     const { w, beat } = await subscribed('.*')
     for (let i = 0; i < 18; i++) w.addTopic(`topic-${i}`, 1)
     // Each topic takes 1 ms, so each group needs 20 ms.
-    let busyMs = 0
-    const monotonicMs = w.clock.monotonicMs.bind(w.clock)
-    w.clock.monotonicMs = () => monotonicMs() + busyMs
-    w.hidden.has = () => ++busyMs < 0
+    w.hidden.has = () => ++w.clock.busyMs < 0
     const groupIds = Array.from({ length: 30 }, (_, i) => `group-${i}`)
     const joins = groupIds.map((groupId) => w.send('a', 0, { ...beat, groupId }))
-    assert.equal(busyMs, 5)
+    assert.equal(w.clock.busyMs, 5)
     const responses = await w.complete(Promise.all(joins))
     await w.scheduler.runFor(100)
     for (const [i, groupId] of groupIds.entries()) {

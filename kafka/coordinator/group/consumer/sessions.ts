@@ -12,7 +12,7 @@ export type Expiry = 'member-expired' | 'rebalance-expired'
 /** Removes a member and returns an error code. */
 type Expire = (group: ConsumerGroup, memberId: string, reason: Expiry) => number
 
-/** The delay before a member is removed, if the log or the turn's budget did not allow it. */
+/** The delay before a member is removed, if the log did not allow it. */
 const EXPIRE_AGAIN_MS = 1000
 
 export interface Session {
@@ -73,12 +73,7 @@ export class Sessions {
 
   #task(group: ConsumerGroup, memberId: string, reason: Expiry): ScheduledTask {
     const { timers } = this.#port
-    const { expiries, random } = this.#deps
     const task = new ScheduledTask(() => {
-      if (!expiries.take()) {
-        timers.set(task, 1 + random.below(EXPIRE_AGAIN_MS))
-        return
-      }
       if (this.#expire(group, memberId, reason) === NONE || !group.members.has(memberId)) return
       timers.set(task, EXPIRE_AGAIN_MS)
     })
