@@ -1,4 +1,4 @@
-/** Runs two released programs on Apache Kafka, in two processes, one of which is killed. */
+/** Runs two applications on Apache Kafka, in two processes, one of which is killed. */
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
 import { rmSync } from 'node:fs'
@@ -37,7 +37,7 @@ describe('stream applications on Apache Kafka', function () {
       if (!(error instanceof Unavailable)) throw error
       skip(this, error.message)
     }
-    folder = compileExampleFiles('chaos-tests/programs/quick/streams-guide', /^(shop|spend)\./)
+    folder = compileExampleFiles('chaos-tests/streams/testdata', /^(shop|spend)\./)
   })
   after(() => folder && rmSync(folder, { recursive: true }))
 

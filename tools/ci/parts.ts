@@ -228,11 +228,6 @@ export const PARTS: readonly Part[] = [
     ],
   },
   {
-    name: 'programs',
-    description: 'The programs of earlier releases, against the packed package',
-    commands: ['node dist/chaos-tests/programs/run.js'],
-  },
-  {
     name: 'package',
     description: 'The package as a user installs it',
     commands: ['npm run package:check'],

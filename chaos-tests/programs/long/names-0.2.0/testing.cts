@@ -1,6 +1,0 @@
-export type {
-  TestCluster,
-  TestClusterOptions,
-  TestNode,
-  startCluster,
-} from 'odradek/testing'

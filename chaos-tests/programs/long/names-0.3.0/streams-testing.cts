@@ -1,7 +1,0 @@
-export type {
-  Driver,
-  DriverOptions,
-  KeyValue,
-  WrittenRecord,
-  driver,
-} from 'odradek/streams/testing'

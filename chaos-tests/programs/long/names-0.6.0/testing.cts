@@ -1,7 +1,0 @@
-export type {
-  TestCluster,
-  TestClusterOptions,
-  TestNode,
-  TestTopic,
-  startCluster,
-} from 'odradek/testing'
