@@ -15,7 +15,6 @@ const OTHER_SCRIPTS: Readonly<Record<string, string>> = {
   'docs:write': 'changes the manual',
   protocol: 'rewrites the test data from a release of Kafka',
   release: 'writes a release',
-  mutate: 'lists mutants for a maintainer to judge',
   clean: 'deletes the build',
   prepare: 'builds',
 }
