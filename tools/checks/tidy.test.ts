@@ -212,7 +212,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   ],
   '@confluentinc/kafka-javascript': ['tools/compat/pasted.ts'],
   '@platformatic/kafka': ['tools/compat/pasted.ts'],
-  mocha: ['tools/test/worker.ts'],
+  mocha: ['tools/test/run.ts'],
   publint: ['tools/deploy/package.ts'],
   esbuild: [
     'tools/docs/program.ts',

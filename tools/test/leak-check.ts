@@ -9,15 +9,17 @@ const POLL_AGAIN_MS = 20
 
 let before = new Map<string, number>()
 
-// Mocha ignores unhandled rejections, but attributes an exception thrown here to the current test.
-process.on('unhandledRejection', (reason) => {
+/** Mocha ignores unhandled rejections, but attributes an exception to the current test. */
+function rethrow(reason: unknown): never {
   throw reason
-})
+}
 
 /** The hooks limit their own waiting, so a short `--timeout` does not apply to them. */
 export const mochaHooks = {
   async beforeAll(this: Mocha.Context): Promise<void> {
     this.timeout(0)
+    // A worker removes all listeners after each file.
+    process.on('unhandledRejection', rethrow)
     await turn()
     before = resources()
   },

@@ -1,28 +1,15 @@
-/** `npm test`: runs a tier of the tests, or the named ones, in several worker processes. */
-
-import { type ChildProcess, fork } from 'node:child_process'
-import { once } from 'node:events'
-import {
-  closeSync,
-  existsSync,
-  mkdtempSync,
-  openSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  truncateSync,
-} from 'node:fs'
+/** `npm test`: selects a tier of the tests, or the named ones, and runs Mocha in parallel mode. */
+import { existsSync, mkdtempSync, rmSync, statSync } from 'node:fs'
 import { availableParallelism, loadavg, tmpdir } from 'node:os'
 import { join, relative, resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import Mocha from 'mocha'
 import { checkedArgs, oneOf, whole } from '../../base/testing/flags.ts'
-import { UNCHECKED_FILE } from '../../base/testing/unchecked.ts'
+import { printUnchecked, UNCHECKED_FILE } from '../../base/testing/unchecked.ts'
 import { counted } from '../../base/units.ts'
 import { TOOL_CACHE } from '../rig/tool-cache.ts'
-import { cpuTimeMs } from './cpu-time.ts'
+import { ALLOCATION_TEST } from './compiler.ts'
 import { filesBelow, ROOT, tierOf } from './files.ts'
-import { EMPTY_SUMMARY, printSummary, type Summary } from './reporter.ts'
-import type { FileResult, Job, Report } from './worker.ts'
+import { errorText, FILE_ENDED, type Summary } from './reporter.ts'
 
 /** The default timeout only catches hangs, so it allows for a very busy machine. */
 const TIMEOUT_S = 300
@@ -37,22 +24,9 @@ const HELP = `npm test -- [FILE | FOLDER]... [OPTION]...
   --timeout    timeout of tests that do not set their own (default: ${TIMEOUT_S})
   --long       run the long form of each test, which has more seeds and cases
   --seed N     generate cases from this seed instead of the fixed one
-  --seeds N    run this many consecutive seeds in each test that loops over seeds
-  --times      print the elapsed time and the CPU time of each file
+  --seeds N    run this many consecutive seeds in each test that loops over seeds`
 
-The output of a test is shown only if it fails, or if all arguments are files.`
-
-/** It measures optimized code, so it gets a new worker that compiles as a node does. */
-const ALLOCATION_TEST = join(ROOT, 'kafka/server/heap.slow.test.ts')
-const WORKER = fileURLToPath(new URL('./worker.js', import.meta.url))
-
-interface Run {
-  readonly grep: string | undefined
-  readonly timeoutS: number | undefined
-  readonly printsTimes: boolean
-  readonly fileCount: number
-  finishedCount: number
-}
+const DIST = join(ROOT, 'dist')
 
 /** Slow suites (`*.suite.ts`) run only when they are named. */
 function testsOf(name: string): string[] {
@@ -65,97 +39,80 @@ function testsOf(name: string): string[] {
   process.exit(2)
 }
 
-function startWorker(outputFile: string | undefined): ChildProcess {
-  if (outputFile === undefined) return fork(WORKER)
-  const output = openSync(outputFile, 'a')
-  const worker = fork(WORKER, { stdio: ['ignore', output, output, 'ipc'] })
-  closeSync(output)
-  return worker
+/**
+ * Tests of real processes, which mostly wait, sort first (chaos-tests, cli), and CPU-bound tests
+ * sort last. Taking files from both ends lets the two kinds run side by side.
+ */
+function inRunningOrder(files: readonly string[]): string[] {
+  const rank = (path: string, at: number): number =>
+    ALLOCATION_TEST.test(path) ? -1 : Math.min(at, files.length - 1 - at)
+  return files
+    .map((path, at) => ({ path, rank: rank(path, at) }))
+    .sort((a, b) => a.rank - b.rank)
+    .map(({ path }) => path)
 }
 
-/**
- * Runs files sequentially in one worker. If the worker dies, its current file fails. With an
- * `outputFile`, the output of the tests is collected there, and printed only after a failure.
- */
-async function runWorker(
-  run: Run,
-  next: () => string | undefined,
-  outputFile: string | undefined,
-): Promise<Summary[]> {
+const compiled = (source: string): string =>
+  join(DIST, relative(ROOT, source).replace(/\.ts$/, '.js'))
+const sourceName = (file = DIST): string => relative(DIST, file).replace(/\.js$/, '.ts')
+const print = (line: string): void => void process.stdout.write(`${line}\n`)
+
+/** Prints a line for each file as it ends, and returns the summaries. */
+async function runMocha(files: readonly string[], options: Mocha.MochaOptions): Promise<Summary[]> {
   const summaries: Summary[] = []
-  let worker: ChildProcess | undefined
-  for (let source = next(); source !== undefined; source = next()) {
-    const needsDefaultCompiler = source === ALLOCATION_TEST
-    if (needsDefaultCompiler && worker?.connected === true) worker.disconnect()
-    if (worker?.connected !== true) worker = startWorker(outputFile)
-    const name = relative(ROOT, source)
-    const file = join(ROOT, 'dist', name.replace(/\.ts$/, '.js'))
-    const timeoutMs = (run.timeoutS ?? TIMEOUT_S) * 1000
-    const startMs = performance.now()
-    const job = { file, grep: run.grep, timeoutMs, needsDefaultCompiler }
-    const { summary, cpuMs } = await runInWorker(run, worker, job)
-    run.finishedCount++
-    if (run.printsTimes) {
-      const elapsedMs = Math.round(performance.now() - startMs)
-      printProgress(run, `time  ${name}  ${elapsedMs} ms, ${Math.round(cpuMs)} ms of CPU time`)
-    }
-    const failures = summary.failures.map(({ path, error }) => ({
-      path: `${name}: ${path}`,
-      error,
-    }))
-    if (outputFile !== undefined) {
-      const output = failures.length > 0 ? readFileSync(outputFile, 'utf8') : ''
-      if (output !== '') process.stdout.write(`Output of ${name}:\n${output}\n`)
-      truncateSync(outputFile)
-    }
-    summaries.push({ ...summary, failures })
+  const onFile = (summary: Summary): void => {
+    const { file, passed, failures, tookMs } = summary
+    const progress = `${summaries.push(summary)}/${files.length}`
+    if (passed + failures.length === 0) return
+    const verdict = failures.length > 0 ? 'FAIL' : '  ok'
+    print(`${progress} ${verdict}  ${sourceName(file)}  ${passed} passed in ${tookMs} ms`)
   }
-  if (worker?.connected === true) {
-    worker.disconnect()
-    await once(worker, 'exit')
+  const onCrash = (file: string, error: string): void => {
+    const failures = [{ title: 'running the file', error }]
+    onFile({ file, passed: 0, tookMs: 0, failures, skipped: [] })
   }
+  const tool = (name: string): string => join(DIST, 'tools/test', name)
+  class Reporter extends Mocha.reporters.Base {
+    constructor(runner: Mocha.Runner & { workerReporter?(path: string): void }) {
+      super(runner)
+      runner.workerReporter!(tool('reporter.js'))
+      runner.on(FILE_ENDED, onFile)
+      // A file has failed to load, or its worker has died.
+      runner.on('fail', (_, error: { file: string }) => onCrash(error.file, errorText(error)))
+    }
+  }
+  const require = ['compiler.js', 'leak-check.js', 'property-seed.js'].map(tool)
+  const mocha = new Mocha({ ...options, require, reporter: Reporter }).parallelMode(true)
+  mocha.files = inRunningOrder(files).map(compiled)
+  // Mocha does not replace a dead worker. If none is left, the event loop runs empty.
+  await new Promise((resolve) => {
+    process.once('beforeExit', resolve)
+    mocha.run(resolve)
+  })
+  const missing = mocha.files.filter((file) => !summaries.some((one) => one.file === file))
+  if (summaries.length < files.length)
+    for (const file of missing) onCrash(file, 'No worker is left')
   return summaries
 }
 
-function runInWorker(run: Run, worker: ChildProcess, job: Job): Promise<FileResult> {
-  return new Promise((resolve) => {
-    const onExit = (code: number | null, signal: string | null): void => {
-      // On Windows, the channel may still seem open, and the next file would be sent to it.
-      if (worker.connected) worker.disconnect()
-      const error = `The test worker exited with ${code ?? signal}`
-      const failures = [{ path: 'running the file', error }]
-      resolve({ summary: { ...EMPTY_SUMMARY, failures }, cpuMs: 0 })
+/** Prints the skipped and the failed tests, then the totals. Returns whether the run has passed. */
+function printSummary(summaries: readonly Summary[], note: string): boolean {
+  const passed = summaries.reduce((sum, summary) => sum + summary.passed, 0)
+  const skipped = summaries.flatMap((summary) => summary.skipped)
+  for (const text of skipped) printUnchecked(text)
+  let failed = 0
+  for (const { file, failures } of summaries) {
+    for (const { title, error } of failures) {
+      print(`\n${++failed}) ${sourceName(file)}: ${title}\n${error.replace(/^/gm, '   ')}`)
     }
-    const onReport = (report: Report): void => {
-      if (typeof report === 'string') printProgress(run, report)
-      else {
-        worker.off('exit', onExit).off('message', onReport)
-        resolve(report)
-      }
-    }
-    worker.once('exit', onExit).on('message', onReport).send(job)
-  })
-}
-
-function printProgress({ finishedCount, fileCount }: Run, line: string): void {
-  const progress = `${finishedCount}/${fileCount}`.padStart(2 * `${fileCount}`.length + 1)
-  process.stdout.write(`${progress} ${line}\n`)
-}
-
-function sumOf(summaries: readonly Summary[]): Summary {
-  return {
-    passed: summaries.reduce((sum, { passed }) => sum + passed, 0),
-    failures: summaries.flatMap(({ failures }) => failures),
-    skipped: summaries.flatMap(({ skipped }) => skipped),
-    slow: summaries.flatMap(({ slow }) => slow),
   }
-}
-
-function durationOf(files: number): string {
+  const isEmpty = passed + failed + skipped.length === 0
+  if (isEmpty) print('No test matches the given files, --tier and --grep.')
   const seconds = Math.round(performance.now() / 1000)
   const where = `on ${availableParallelism()} cores with a load of ${loadavg()[0]!.toFixed(1)}`
-  const cpu = `${Math.round(cpuTimeMs() / 1000)} s of CPU time`
-  return `${counted(files, 'file')} in ${seconds} s ${where}; ${cpu}`
+  print(`\n${counted(summaries.length, 'file')} in ${seconds} s ${where}${note}`)
+  print(`${passed} passed, ${failed} failed, ${skipped.length} skipped`)
+  return failed === 0 && !isEmpty
 }
 
 async function main(): Promise<void> {
@@ -171,17 +128,13 @@ async function main(): Promise<void> {
         long: { type: 'boolean', default: false },
         seed: { type: 'string' },
         seeds: { type: 'string' },
-        times: { type: 'boolean', default: false },
         help: { type: 'boolean', short: 'h' },
       },
     },
   )
-  if (values.help === true) {
-    process.stdout.write(`${HELP}\n`)
-    return
-  }
-  const timeoutS = values.timeout === undefined ? undefined : Number(values.timeout)
-  if (timeoutS !== undefined && !(timeoutS > 0)) {
+  if (values.help === true) return print(HELP)
+  const timeoutS = Number(values.timeout ?? TIMEOUT_S)
+  if (!(timeoutS > 0)) {
     process.stderr.write(`--timeout must be a positive number of seconds, not ${values.timeout}\n`)
     process.exit(2)
   }
@@ -189,16 +142,7 @@ async function main(): Promise<void> {
   const tier = values.tier ?? (positionals.length === 0 ? 'quick' : 'all')
   const files = [...new Set(named.flatMap(testsOf))]
   const queue = files.filter((path) => tier === 'all' || tier === tierOf(path))
-  const { length } = queue
-  const run: Run = {
-    grep: values.grep,
-    timeoutS,
-    printsTimes: values.times,
-    fileCount: length,
-    finishedCount: 0,
-  }
-  const showsOutput = named.every((name) => statSync(name).isFile())
-  process.stdout.write(`Running ${counted(length, 'test file')}\n`)
+  print(`Running ${counted(queue.length, 'test file')}`)
   if (values.long) process.env['LONG_TESTS'] = 'true'
   if (values.seed !== undefined) process.env['SEED'] = values.seed
   if (values.seeds !== undefined) process.env['SEEDS'] = values.seeds
@@ -210,22 +154,12 @@ async function main(): Promise<void> {
   const cache = mkdtempSync(join(tmpdir(), 'odradek-cache-'))
   process.env['XDG_CACHE_HOME'] = cache
   process.env['TOOL_CACHE'] = TOOL_CACHE
-  // Tests of real processes, which mostly wait, sort first (chaos-tests, cli), and CPU-bound tests
-  // sort last. Workers take files from both ends, so that the two kinds run side by side.
-  const workers = Array.from({ length: Math.min(Number(values.jobs), length) }, (_, worker) =>
-    runWorker(
-      run,
-      () => (worker % 2 === 0 ? queue.shift() : queue.pop()),
-      showsOutput ? undefined : join(cache, `output-${worker}`),
-    ),
-  )
-  const summary = sumOf((await Promise.all(workers)).flat())
+  const options = { jobs: Number(values.jobs), timeout: timeoutS * 1000, grep: values.grep }
+  const summaries = await runMocha(queue, options)
   rmSync(cache, { recursive: true, force: true })
-  const isEmpty = summary.passed + summary.failures.length + summary.skipped.length === 0
-  if (isEmpty) process.stdout.write('No test matches the given files, --tier and --grep.\n')
-  const rest = `\nTo run the ${files.length - length} slow files as well, use: npm run test:all`
-  printSummary(summary, durationOf(length) + (tier === 'quick' ? rest : ''))
-  process.exitCode = summary.failures.length === 0 && !isEmpty ? 0 : 1
+  const others = files.length - queue.length
+  const rest = `\nTo run the ${others} slow files as well, use: npm run test:all`
+  process.exitCode = printSummary(summaries, tier === 'quick' ? rest : '') ? 0 : 1
 }
 
 await main()
