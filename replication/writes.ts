@@ -8,6 +8,15 @@
  */
 
 import { StorageError } from '../base/errors.ts'
+import {
+  baseSequenceAt,
+  isTransactionalAt,
+  lastOffsetDeltaAt,
+  maxTimestampAt,
+  producerEpochAt,
+  producerIdAt,
+  RECORDS_AT,
+} from '../base/wire/batch/batch-layout.ts'
 import type { SummaryRules } from '../base/wire/batch/batch-validation.ts'
 import {
   DUPLICATE_SEQUENCE_NUMBER,
@@ -15,6 +24,7 @@ import {
   NOT_ENOUGH_REPLICAS,
   NOT_ENOUGH_REPLICAS_AFTER_APPEND,
   NOT_LEADER_OR_FOLLOWER,
+  POLICY_VIOLATION,
   REQUEST_TIMED_OUT,
 } from '../base/wire/errors.ts'
 import {
@@ -49,6 +59,8 @@ const context: AppendContext = {
 }
 
 export class ReplicaWrites {
+  /** While this is set, new batches of clients get POLICY_VIOLATION with it as the message. */
+  whyFull: string | undefined = undefined
   readonly #replica: ServingReplica
   readonly #deps: ReplicaDeps
   readonly #parts: OtherParts
@@ -114,9 +126,10 @@ export class ReplicaWrites {
     options: ProduceOptions,
     outcome: AppendOutcome,
   ): void {
-    const error = this.appendError(options.acks)
+    const error = this.appendError(options.acks) || this.#policyError(source, start, end)
     if (error !== 0) {
       rejectAppend(outcome, error)
+      if (error === POLICY_VIOLATION) outcome.message = this.whyFull
       this.#parts.traffic.countRejection(error, source, start, end)
       return
     }
@@ -126,6 +139,21 @@ export class ReplicaWrites {
     context.summary = options.summary
     this.#append(source, start, end, outcome)
     context.summary = undefined
+  }
+
+  /** The retry of a stored batch must succeed, or its producer would send the records again. */
+  #policyError(source: Buffer, start: number, end: number): number {
+    if (this.whyFull === undefined) return 0
+    if (end - start < RECORDS_AT) return POLICY_VIOLATION
+    const stored = this.#replica.log.producers.findDuplicate({
+      producerId: producerIdAt(source, start),
+      producerEpoch: producerEpochAt(source, start),
+      baseSequence: baseSequenceAt(source, start),
+      lastOffsetDelta: lastOffsetDeltaAt(source, start),
+      maxTimestampMs: maxTimestampAt(source, start),
+      isTransactional: isTransactionalAt(source, start),
+    })
+    return stored === undefined ? POLICY_VIOLATION : 0
   }
 
   /** Appends for one of this node's coordinators, which may write markers and internal records. */

@@ -259,7 +259,12 @@ async function heldJobs({ site, monitoring }: Scene): Promise<void> {
   await videos.add(randomBytes(60_000).toString('base64'))
   await monitoring.notifies('QueueRetentionHoldFilling', { topic: 'videos' })
   assert.match(await site.follow('QueueRetentionHoldFilling'), /videos/)
+  await videos.add(randomBytes(60_000).toString('base64'))
+  await monitoring.notifies('QueueFull', { topic: 'videos' })
+  await assert.rejects(videos.add('rejected'), /queue\.retention\.hold\.bytes/)
+  await site.follow('QueueFull')
   await videos.work({}, () => {})
+  await monitoring.clears('QueueFull')
   await monitoring.clears('QueueRetentionHoldFilling')
 }
 

@@ -9,7 +9,7 @@ import { sleep } from '../../tools/rig/processes.ts'
 import { QUICK_SETTINGS, QueueFixture } from './queue-fixture.ts'
 
 describe('odradek/queue on a tiered topic', () => {
-  it('keeps expired jobs up to the limit, and delayed ones beyond it', async () => {
+  it('keeps expired jobs, and rejects new ones beyond the limit', async () => {
     const settings = { ...QUICK_SETTINGS, 'log.retention.check.interval.ms': '500' }
     await using nodes = await startCluster({ nodes: 1, tiered: true, settings })
     await using q = new QueueFixture(nodes.bootstrap)
@@ -33,10 +33,19 @@ describe('odradek/queue on a tiered topic', () => {
       return alterConfigs(remoteRequests(q.client.cluster), { topic: q.name }, changes)
     }
     await limit(250_000)
-    await q.until('the oldest jobs are deleted', async () => (await waiting()) < 4)
-    assert.ok((await waiting()) > 0)
-    await limit(0)
-    await q.until('all jobs are deleted', async () => (await waiting()) === 0)
+    const isAccepted = () =>
+      q.jobs.add('probe').then(
+        () => true,
+        () => false,
+      )
+    await q.until('new jobs are rejected', async () => !(await isAccepted()))
+    const count = await waiting()
+    await assert.rejects(q.jobs.add('new'), /queue.retention.hold.bytes/)
+    await sleep(12_000) // The manifest is read again meanwhile.
+    assert.ok(count >= 4)
+    assert.equal(await waiting(), count)
+    await limit(10_000_000)
+    await q.until('new jobs are accepted', isAccepted)
     assert.equal(await q.jobs.cancel('none'), false)
     assert.equal((await q.jobs.counts()).delayed, 1)
   }).timeout('3m')

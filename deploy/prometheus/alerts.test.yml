@@ -1145,6 +1145,24 @@ tests:
       - expr: count(ALERTS{alertname="DeadLettersBlocked", alertstate="firing"}) > bool 0
         eval_time: 20m
         exp_samples: []
+  - name: QueueFull fires
+    interval: 1m
+    input_series:
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="queue-full",topic="t"}'
+        values: '0+60x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="QueueFull", alertstate="firing"}) > bool 0
+        eval_time: 20m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: QueueFull stays quiet
+    interval: 1m
+    input_series:
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="retention-hold-filling",topic="t"}'
+        values: '0+60x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="QueueFull", alertstate="firing"}) > bool 0
+        eval_time: 20m
+        exp_samples: []
   - name: QueueRetentionHoldFilling fires
     interval: 1m
     input_series:

@@ -223,8 +223,8 @@ export const TOPIC_SETTINGS: readonly TopicSetting[] = [
     'The maximum number of unfinished jobs with a delay or an ID that one partition accepts.',
   ),
   long('queue.retention.hold.bytes', 10_737_418_240, atLeast(0), { level: 0 }).is(
-    'How many bytes of one partition are kept beyond the retention limits for unfinished jobs. ' +
-      'Above that, the oldest segments are deleted.',
+    'How many bytes of unfinished jobs a partition keeps beyond the retention limits before it ' +
+      'rejects new jobs.',
   ),
   list(SKIP_RANGES, '', skipRanges, { level: 0 }).is(
     'Offset ranges that a replica drops if they are corrupt and no other replica has an intact ' +

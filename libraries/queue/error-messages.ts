@@ -4,6 +4,7 @@ import {
   GROUP_AUTHORIZATION_FAILED,
   GROUP_ID_NOT_FOUND,
   MESSAGE_TOO_LARGE,
+  POLICY_VIOLATION,
   TOPIC_AUTHORIZATION_FAILED,
   UNKNOWN_TOPIC_OR_PARTITION,
   UNSUPPORTED_VERSION,
@@ -52,6 +53,8 @@ function adviceFor(
       return ['missing', `topic ${topic} has been deleted; the next add() creates it again`]
     case MESSAGE_TOO_LARGE:
       return ['oversized', `the job is too large for topic ${topic}; raise its max.message.bytes`]
+    case POLICY_VIOLATION:
+      return ['conflict', `the broker rejected a request for queue ${topic}`]
     default:
       return undefined
   }

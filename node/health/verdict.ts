@@ -32,6 +32,7 @@ const FAILURES: readonly string[] = [
 /** These concern one application or client, and say nothing about the cluster. */
 const OF_APPLICATIONS: readonly string[] = [
   'tls-handshakes-failing',
+  'queue-full',
   'requests-rejected',
   'unread-records-deleted',
   'transaction-open-for-long',

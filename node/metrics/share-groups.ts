@@ -120,11 +120,10 @@ export const SHARE_GROUP_FAMILIES: readonly Family[] = [
     type: 'gauge',
     help:
       'The bytes that are kept beyond retention for unfinished jobs, as a fraction of ' +
-      'queue.retention.hold.bytes, in the fullest partition that this node leads.',
+      'queue.retention.hold.bytes, in the fullest partition that this node leads. Above 1, ' +
+      'that partition rejects new jobs.',
     collect: (source, emit) =>
-      byQueue(source, emit, (most, { heldBytes, hold }) =>
-        Math.max(most, heldBytes / Math.max(1, hold.bytesMax)),
-      ),
+      byQueue(source, emit, (most, { holdRatio }) => Math.max(most, holdRatio)),
   },
 ]
 

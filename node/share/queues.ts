@@ -76,10 +76,11 @@ export interface QueuesDeps {
 }
 
 const ENABLE = 'queue.enable'
+const HOLD_BYTES = 'queue.retention.hold.bytes'
 const CONTROLLER_TIMEOUT_MS = 10_000
 const UPKEEP_MS_MAX = 10_000
 /** A follower deletes only what its leader has deleted. */
-const FOLLOWING: RetentionHold = { offset: 0, firmOffset: 0, bytesMax: 0, onHeld() {} }
+const FOLLOWING: RetentionHold = { offset: 0, onHeld() {} }
 
 const notAQueue = (topic: string): Failure => ({
   errorCode: POLICY_VIOLATION,
@@ -158,15 +159,11 @@ export class Queues implements QueuesPort {
   }
 
   settingsOf(topic: string): QueueSettings {
-    const { partitions, settings } = this.#deps
-    const overrides = overridesOf(partitions.image, RESOURCE.topic, topic)
-    const number = (name: string) =>
-      Number(effectiveValue(topicSetting(name)!, overrides, settings()))
     return {
       isEnabled: this.#isEnabled(topic),
       keepsJobs: this.#keepsJobs(topic),
-      indexedJobsMax: number('queue.max.indexed.jobs'),
-      holdBytesMax: number('queue.retention.hold.bytes'),
+      indexedJobsMax: this.#number(topic, 'queue.max.indexed.jobs'),
+      holdBytesMax: this.#number(topic, HOLD_BYTES),
       groups: this.#groupsOf(topic),
     }
   }
@@ -343,9 +340,19 @@ export class Queues implements QueuesPort {
     return isQueue(overridesOf(this.#deps.partitions.image, RESOURCE.topic, topic))
   }
 
-  /** Whether an authorized user has asked retention to keep unfinished jobs. */
+  /**
+   * Whether an authorized user has asked retention to keep unfinished jobs. A limit of 0, with
+   * which an administrator confirms turning `queue.enable` off, also ends the claims of groups.
+   */
   #keepsJobs(topic: string): boolean {
-    return this.#isEnabled(topic) || this.#claimantsOf(topic).length > 0
+    if (this.#isEnabled(topic)) return true
+    return this.#claimantsOf(topic).length > 0 && this.#number(topic, HOLD_BYTES) > 0
+  }
+
+  #number(topic: string, name: string): number {
+    const { partitions, settings } = this.#deps
+    const overrides = overridesOf(partitions.image, RESOURCE.topic, topic)
+    return Number(effectiveValue(topicSetting(name)!, overrides, settings()))
   }
 
   #hasTimers(topic: string): boolean {

@@ -60,6 +60,7 @@ export class PartitionLog implements CleanableLog {
     | 'get'
     | 'inTransaction'
     | 'knowsSequence'
+    | 'findDuplicate'
     | 'describe'
     | 'describeOpen'
     | 'copy'

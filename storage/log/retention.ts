@@ -25,33 +25,26 @@ export function isExpired(
 
 /** Keeps segments that retention would delete, because their records are still needed. */
 export interface RetentionHold {
-  /** The records from this offset on are kept, in at most `bytesMax` of expired segments. */
+  /** The records from this offset on are kept. */
   readonly offset: number
-  readonly bytesMax: number
-  /** The records from this offset on are kept at any size. It is at least `offset`. */
-  readonly firmOffset: number
   /** Set if the held records will be appended again, for which they need a new segment. */
   readonly isMovable?: true
-  /** Receives the size of the expired segments that are needed, before `bytesMax` is applied. */
-  onHeld(bytes: number): void
+  /** Receives the expired segments that are kept. */
+  onHeld(segments: readonly HeldSegment[]): void
 }
+
+export type HeldSegment = Pick<SegmentFacts, 'nextOffset' | 'sizeBytes'>
 
 /** Returns how many of the `expired` oldest segments may be deleted despite a hold. */
 export function releasedCount(
-  expired: readonly Pick<SegmentFacts, 'nextOffset' | 'sizeBytes'>[],
+  expired: readonly HeldSegment[],
   hold: RetentionHold,
   logStartOffset: number,
 ): number {
-  const isBelow = (at: number, offset: number) =>
-    at < expired.length && expired[at]!.nextOffset <= Math.max(offset, logStartOffset)
-  let count = 0
-  while (isBelow(count, hold.offset)) count++
-  let heldBytes = expired.slice(count).reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
-  hold.onHeld(heldBytes)
-  while (heldBytes > hold.bytesMax && isBelow(count, hold.firmOffset)) {
-    heldBytes -= expired[count++]!.sizeBytes
-  }
-  return count
+  const keptOffset = Math.max(hold.offset, logStartOffset)
+  const held = expired.filter(({ nextOffset }) => nextOffset > keptOffset)
+  hold.onHeld(held.map(({ nextOffset, sizeBytes }) => ({ nextOffset, sizeBytes })))
+  return expired.length - held.length
 }
 
 /**

@@ -119,7 +119,7 @@ export class Tiering {
     const { log } = this.term
     const nowMs = this.#deps.expiryTimeMs()
     const heldOffset = this.#hold?.offset ?? Number.POSITIVE_INFINITY
-    if (!this.#isHeld(range)) this.#hold?.onHeld(0)
+    if (!this.#isHeld(range)) this.#hold?.onHeld([])
     let localOffset = 0
     // If the local log has every record, its segments show what has expired.
     if (range.manifest === '' || log.logStartOffset <= earliestOffset) {

@@ -104,7 +104,14 @@ describe('kafka/coordinator/share/share-coordinator', () => {
           return perform(one)
         },
       },
-      replica: { topic: 'jobs', topicId, index: 0, reads, ...offsets } as unknown as QueueReplica,
+      replica: {
+        topic: 'jobs',
+        topicId,
+        index: 0,
+        reads,
+        writes: {},
+        ...offsets,
+      } as unknown as QueueReplica,
       upkeepMs: 10,
       settings: () => ({
         isEnabled: true,

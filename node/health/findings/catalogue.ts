@@ -39,6 +39,7 @@ export const CATALOGUE = {
   'isr-flapping': ['warning', 'IsrFlapping'],
   'leader-lacks-records': ['warning', 'LeaderLacksRecords'],
   // An application does not work.
+  'queue-full': ['warning', 'QueueFull'],
   'requests-rejected': ['warning', 'RequestsRejected'],
   'unread-records-deleted': ['warning', 'UnreadRecordsDeleted'],
   'transaction-open-for-long': ['warning', 'TransactionOpenForLong'],

@@ -1,5 +1,6 @@
-/** The rules for jobs that fail, or that retention deletes. */
+/** The rules for jobs that fail, that a full queue rejects, or that retention deletes. */
 
+import { groupBy } from '../../../base/group-by.ts'
 import { counted, nameText } from '../../../base/units.ts'
 import { ofKind } from '../findings/catalogue.ts'
 import type { Finding } from '../findings/finding.ts'
@@ -9,9 +10,14 @@ import type { QueueFacts } from '../samples/queues.ts'
 import type { RecentCount } from '../samples/recent-counts.ts'
 import { ofReader, unreadRecordsDeleted } from './groups.ts'
 
+const START_WORKERS = 'Start the workers of the group that `odradek queue list` shows as behind.'
+
 export function* queueFindings(node: number, facts: QueueFacts): Generator<Guarded<Finding>> {
   for (const { group, topic } of facts.blocked) yield deadLettersBlocked(group, topic)
-  for (const { topic, share } of facts.holds) if (share > 1 / 2) yield holdFilling(topic)
+  for (const [topic, holds] of groupBy(facts.holds, ({ topic }) => topic)) {
+    if (holds.some(({ share }) => share > 1)) yield queueFull(topic)
+    else if (holds.some(({ share }) => share > 1 / 2)) yield holdFilling(topic)
+  }
   for (const one of [
     ...facts.failed.map(jobsFailing),
     ...facts.deleted.map(unreadRecordsDeleted),
@@ -51,9 +57,20 @@ function holdFilling(topic: string): Guarded<Finding> {
   return {
     ...ofKind('retention-hold-filling'),
     ...ofTopic(topic),
-    title: `Retention may soon delete unfinished jobs of ${topic}`,
-    evidence: 'In one of its partitions, they use over half of `queue.retention.hold.bytes`.',
-    action: 'Start the workers of the group that `odradek queue list` shows as behind.',
+    title: `Queue ${topic} may soon reject new jobs`,
+    evidence:
+      'In one of its partitions, unfinished jobs use over half of `queue.retention.hold.bytes`.',
+    action: START_WORKERS,
+  }
+}
+
+function queueFull(topic: string): Guarded<Finding> {
+  return {
+    ...ofKind('queue-full'),
+    ...ofTopic(topic),
+    title: `Queue ${topic} rejects new jobs`,
+    evidence: 'In one of its partitions, unfinished jobs exceed `queue.retention.hold.bytes`.',
+    action: START_WORKERS,
   }
 }
 

@@ -60,9 +60,9 @@ export class QueueSamples {
       if (losses.discarded > discarded) this.#failed.add(place, losses.discarded - discarded, atMs)
       if (losses.deleted > deleted) this.#deleted.add(place, losses.deleted - deleted, atMs)
     })
-    const holds = queues.all().map(({ replica, heldBytes, hold }) => {
-      return { topic: replica.topic, share: heldBytes / hold.bytesMax }
-    })
+    const holds = queues
+      .all()
+      .map(({ replica, holdRatio }) => ({ topic: replica.topic, share: holdRatio }))
     return { blocked, holds, failed: this.#failed.list(atMs), deleted: this.#deleted.list(atMs) }
   }
 }

@@ -74,7 +74,7 @@ describe('storage/log/write: retention', () => {
   })
 
   it('keeps the records that a hold, a backup or the tier still needs', async () => {
-    const hold = { offset: 1, firmOffset: 1, bytesMax: 0, onHeld() {} }
+    const hold = { offset: 1, onHeld() {} }
     const tier = { retentionMs: 1000, retentionBytes: -1, isCopyDisabled: false }
     for (const keeper of ['hold', 'backup', 'tier']) {
       const fixture = await LogFixture.of('abc', {

@@ -651,13 +651,21 @@ groups:
           summary: 'Share group {{ $labels.group }} cannot write failed records of topic {{ $labels.topic }} to its dead-letter topic.'
           description: 'The records are kept, but delivery stops once they fill the in-flight limit.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#deadlettersblocked'
+      - alert: QueueFull
+        expr: 'max by (cluster, topic) (odradek_finding_seconds{kind="queue-full"})'
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Queue {{ $labels.topic }} rejects new jobs, because its unfinished jobs exceed its retention hold.'
+          description: 'No job is deleted. The queue accepts jobs again once the workers have caught up.'
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#queuefull'
       - alert: QueueRetentionHoldFilling
         expr: 'max by (cluster, topic) (odradek_finding_seconds{kind="retention-hold-filling"})'
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: 'Unfinished jobs of queue {{ $labels.topic }} use more than half of its retention hold.'
-          description: 'At 100%, retention deletes the oldest jobs even if they have not run.'
+          description: 'At 100%, the queue rejects new jobs.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#queueretentionholdfilling'
       - alert: ShareStateWritesFailing
         expr: 'odradek_finding_seconds{kind="share-state-writes-failing"}'

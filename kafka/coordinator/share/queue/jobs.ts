@@ -55,6 +55,8 @@ export interface Situation {
   readonly progress: Progress | undefined
   /** The number of jobs that the index can still take. */
   readonly room: number
+  /** Set while the backlog is too large for another job. */
+  readonly whyFull?: string | undefined
 }
 
 interface Schedule extends Timing {
@@ -193,6 +195,7 @@ export class Jobs {
     if (dueMs > nowMs + DELAY_MS_MAX) {
       return rejected(INVALID_REQUEST, 'A job can be delayed by at most 366 days.')
     }
+    if (situation.whyFull !== undefined) return rejected(POLICY_VIOLATION, situation.whyFull)
     if (room <= 0 && known === undefined) {
       const message = 'The partition has reached queue.max.indexed.jobs jobs with a delay or an ID.'
       return rejected(POLICY_VIOLATION, message)

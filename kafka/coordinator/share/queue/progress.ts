@@ -59,6 +59,12 @@ export class Progress {
     return this.hasGroups ? Math.min(...this.#groups.map((one) => one.startOffset)) : 0
   }
 
+  /** The group with the lowest start offset. */
+  get slowestGroup(): string | undefined {
+    const { startOffset } = this
+    return this.#groups.find((one) => one.startOffset === startOffset)?.groupId
+  }
+
   /** Whether there are groups, and all of them have finished the record. */
   isFinished(offset: number): boolean {
     for (const group of this.#groups) if (!hasFinished(group, offset)) return false

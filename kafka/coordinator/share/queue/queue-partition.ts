@@ -17,22 +17,24 @@ import {
   KAFKA_STORAGE_ERROR,
   NONE,
   NOT_ENOUGH_REPLICAS,
+  POLICY_VIOLATION,
 } from '../../../../base/wire/errors.ts'
 import {
   type JobOperation,
   type JobResult,
   tickIdOf,
 } from '../../../../base/wire/messages/1000-queue-jobs.ts'
-import type { RetentionHold } from '../../../../storage/log/retention.ts'
+import type { HeldSegment, RetentionHold } from '../../../../storage/log/retention.ts'
 import type { Failure } from '../../../api/spec.ts'
 import { ScheduledTask, type Timers } from '../../timers.ts'
 import { loadState } from '../leader/load-state.ts'
 import type { ShareProbe } from '../leader/probe.ts'
 import { INITIALIZE, operation, type ShareStateClient, SUMMARIZE, WRITE } from '../operations.ts'
 import type { ShareKey } from '../records.ts'
+import { Backlog } from './backlog.ts'
 import { Jobs } from './jobs.ts'
 import { Progress } from './progress.ts'
-import { SCHEDULED, type Step } from './records.ts'
+import { SCHEDULED, type Step, TICKED } from './records.ts'
 import { type QueueReplica, StepLog } from './step-log.ts'
 
 export interface QueueSettings {
@@ -84,8 +86,7 @@ export const NO_PROGRESS: Failure = {
 export class QueuePartition {
   readonly jobs = new Jobs()
   readonly replica: QueueReplica
-  /** The size of the segments that retention last kept for unfinished jobs. */
-  heldBytes = 0
+  readonly #backlog = new Backlog()
   readonly #deps: QueuePartitionDeps
   readonly #log: StepLog
   readonly #key: ShareKey
@@ -131,22 +132,31 @@ export class QueuePartition {
   }
 
   get hold(): RetentionHold {
-    const { groups, keepsJobs, holdBytesMax: bytesMax } = this.#deps.settings()
+    const { groups, keepsJobs } = this.#deps.settings()
     const { offset, firmOffset } = this.#hold
-    const onHeld = (bytes: number) => {
-      if (bytes > bytesMax && this.heldBytes <= bytesMax) this.#logExceeded(bytes)
-      this.heldBytes = bytes
+    const onHeld = (segments: readonly HeldSegment[]) => {
+      this.#backlog.held = segments
+      this.#applyLimit()
     }
-    if (!keepsJobs) return { offset: firmOffset, firmOffset, bytesMax, onHeld, isMovable: true }
-    return {
-      offset: groups.join() === this.#hold.groups ? offset : 0,
-      firmOffset,
-      bytesMax,
-      onHeld,
-    }
+    if (!keepsJobs) return { offset: firmOffset, onHeld, isMovable: true }
+    return { offset: groups.join() === this.#hold.groups ? offset : 0, onHeld }
+  }
+
+  /** The backlog as a fraction of `queue.retention.hold.bytes`. Above 1, new jobs are rejected. */
+  get holdRatio(): number {
+    return this.#backlog.bytes / Math.max(1, this.#deps.settings().holdBytesMax)
+  }
+
+  #applyLimit(): void {
+    if (!this.isOpen) return
+    const { topic, index, writes } = this.replica
+    const whyFull = this.#backlog.whyFull(topic, index, this.#deps.settings().holdBytesMax)
+    if (whyFull !== undefined && writes.whyFull === undefined) this.#logExceeded()
+    writes.whyFull = whyFull
   }
 
   close(): void {
+    if (this.#phase !== 'closed') this.replica.writes.whyFull = undefined
     this.#phase = 'closed'
     for (const task of [this.#loading, this.#upkeep, this.#moving]) this.#deps.timers.cancel(task)
   }
@@ -170,6 +180,7 @@ export class QueuePartition {
   #decide(operations: readonly JobOperation[], progress: Progress | undefined) {
     const { clock, settings, timers } = this.#deps
     const { earliestOffset } = this.replica
+    const { whyFull } = this.replica.writes
     const { indexedJobsMax } = settings()
     const results: JobResult[] = []
     const pending = new Map<string, { readonly step: Step; readonly at: number }>()
@@ -183,7 +194,7 @@ export class QueuePartition {
     for (const one of operations) {
       if (pending.has(one.id)) append()
       const room = indexedJobsMax - this.jobs.index.size - pending.size
-      const situation = { nowMs: clock.nowMs(), earliestOffset, progress, room }
+      const situation = { nowMs: clock.nowMs(), earliestOffset, progress, room, whyFull }
       const { result, step } = this.jobs.decide(one, situation)
       if (step !== undefined && this.#phase === 'unused') {
         // A later leader looks for steps only if there is a checkpoint.
@@ -280,6 +291,7 @@ export class QueuePartition {
       progress,
     }
     const ids = new Set<string>()
+    const errors = new Map<number, number>()
     const moved: { readonly step: Step; readonly offset: number }[] = []
     for (const [offset, stored] of found) {
       const current = typeof stored === 'string' ? undefined : this.jobs.current(stored, offset)
@@ -289,11 +301,14 @@ export class QueuePartition {
         continue
       if (jobId !== undefined) ids.add(jobId)
       const step = current && due.length > 0 ? this.jobs.fire(current, situation) : current
-      if (step !== undefined) moved.push({ step, offset })
+      // A delayed job has been accepted already, but a tick is a new job.
+      if (step?.kind === TICKED && this.replica.writes.whyFull !== undefined) {
+        errors.set(offset, POLICY_VIOLATION)
+      } else if (step !== undefined) moved.push({ step, offset })
       if (due.length === 0) this.#carry.fromOffset = offset + 1
     }
     const results = this.#log.append(moved.map(({ step }) => step))
-    const errors = new Map(moved.map(({ offset }, at) => [offset, results[at]!.errorCode]))
+    for (const [at, { offset }] of moved.entries()) errors.set(offset, results[at]!.errorCode)
     for (const [offset, stored] of found) {
       if (stored === 'unreadable') errors.set(offset, KAFKA_STORAGE_ERROR)
     }
@@ -346,7 +361,7 @@ export class QueuePartition {
   /** Forgets finished jobs, and advances the checkpoint and the retention hold. */
   async #keepUp(): Promise<void> {
     const { clock, states, timers, upkeepMs, settings } = this.#deps
-    const { groups, isEnabled } = settings()
+    const { groups, isEnabled, keepsJobs } = settings()
     const progress = await this.#readProgress(!this.jobs.isEmpty)
     if (this.whyUnloaded !== undefined) return
     const { earliestOffset, highWatermark } = this.replica
@@ -356,9 +371,14 @@ export class QueuePartition {
     const startOffset = Math.min(highWatermark, this.jobs.firstOffset)
     if ((await this.#log.replicated) !== NONE || this.whyUnloaded !== undefined) return
     if (progress !== undefined) {
-      const offset = progress.hasGroups || isEnabled ? progress.startOffset : firmOffset
+      const isHeld = progress.hasGroups || isEnabled
+      const offset = isHeld ? progress.startOffset : firmOffset
       this.#hold = { offset: Math.min(offset, firmOffset), firmOffset, groups: groups.join() }
+      const { slowestGroup } = progress
+      this.#backlog.unfinished =
+        isHeld && keepsJobs ? { startOffset: offset, slowestGroup } : undefined
     }
+    this.#applyLimit()
     this.#planCarry(firmOffset, progress?.startOffset ?? 0)
     timers.set(this.#upkeep, upkeepMs)
     const { stateEpoch, offset } = this.#checkpoint
@@ -374,12 +394,13 @@ export class QueuePartition {
     const { logEndOffset } = this.replica
     if (waitingCount === 0 || this.#carry.fromOffset < this.#carry.toOffset) return
     const span = logEndOffset - firmOffset
-    const isHolding = this.heldBytes > 0 && firmOffset < unfinishedOffset
-    const isOver = this.heldBytes > this.#deps.settings().holdBytesMax
+    const { heldBytes } = this.#backlog
+    const isHolding = heldBytes > 0 && firmOffset < unfinishedOffset
+    const isOver = heldBytes > this.#deps.settings().holdBytesMax
     const factor = isOver ? 1.1 : isHolding ? 2 : SPAN_FACTOR
     const spanMax = factor * waitingCount + (isOver || isHolding ? 0 : SPAN_RECORDS_MIN)
     // In an ordinary topic, they move once each time that retention has waited for them.
-    if (this.heldBytes > 0 && !this.#deps.settings().keepsJobs) this.heldBytes = 0
+    if (heldBytes > 0 && !this.#deps.settings().keepsJobs) this.#backlog.held = []
     else if (span <= spanMax) return
     this.#carry = { fromOffset: firmOffset, toOffset: logEndOffset }
     if (!this.#isMoving) this.#arm(this.#deps.timers)
@@ -407,13 +428,14 @@ export class QueuePartition {
     return ofReaders
   }
 
-  #logExceeded(heldBytes: number): void {
+  #logExceeded(): void {
     this.#deps.logger.warn(
-      'Unfinished jobs exceed queue.retention.hold.bytes; deleting the oldest',
+      'Unfinished jobs exceed queue.retention.hold.bytes; rejecting new jobs',
       {
         event: 'queue.retention_hold_exceeded',
         ...this.#logFields(),
-        heldBytes,
+        group: this.#backlog.unfinished?.slowestGroup,
+        heldBytes: this.#backlog.bytes,
       },
     )
   }

@@ -15,6 +15,8 @@ import { candidatesIn, decodeStep, isJob, recordOf, type Step } from './records.
 
 export interface QueueReplica extends ShareReplica {
   readonly writes: ShareReplica['writes'] & {
+    /** While this is set, the batches of clients are rejected with it as the message. */
+    whyFull: string | undefined
     appendAsCoordinator(batch: Buffer, outcome: AppendOutcome): void
   }
 }
