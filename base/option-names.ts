@@ -5,12 +5,15 @@ import { editDistance, nearestName } from './suggest.ts'
 /** Every option of T. The compiler rejects a list that misses one or has one too many. */
 export type OptionNames<T> = { readonly [Name in keyof T]-?: true }
 
-/** The names that other Kafka clients use for our options. */
+/** Other common names of our options, which are too different to be taken for misspellings. */
 const FAMILIAR: ReadonlyMap<string, string> = new Map([
   ['ssl', 'tls'],
   ['bootstrapBrokers', 'brokers'],
   ['numPartitions', 'partitions'],
   ['retries', 'attempts'],
+  ['tries', 'attempts'],
+  ['dead', 'deadLetter'],
+  ['login', 'sasl'],
 ])
 
 function intendedName(name: string, names: readonly string[]): string | undefined {
@@ -21,24 +24,19 @@ function intendedName(name: string, names: readonly string[]): string | undefine
   return names.find((one) => name.startsWith(one))
 }
 
-/** Returns a message for each unknown option. `what` names the function, such as 'consume()'. */
-export function unknownOptions(what: string, options: object, known: object): string[] {
-  const names = Object.keys(known)
-  const unknown = Object.keys(options).filter((name) => !Object.hasOwn(known, name))
-  return unknown.map((name) => {
-    const nearest = intendedName(name, names)
-    const hint = nearest === undefined ? `it takes ${names.join(', ')}` : `did you mean ${nearest}?`
-    return `${what} has no option ${name}; ${hint}`
-  })
-}
-
-/** Throws UserError unless `options` is an object whose options are all known. */
+/**
+ * Throws UserError unless `options` is an object whose options are all known. `what` names the
+ * function, such as 'consume()'.
+ */
 export function checkOptionNames(what: string, options: unknown, known: object): void {
   if (typeof options !== 'object' || options === null || Symbol.iterator in options) {
     throw new UserError(`${what} needs an object with options, not ${String(options)}`)
   }
   for (const name in options) {
     if (Object.hasOwn(known, name) || !Object.hasOwn(options, name)) continue
-    throw new UserError(unknownOptions(what, options, known)[0]!)
+    const names = Object.keys(known)
+    const intended = intendedName(name, names)
+    const hint = intended === undefined ? 'it' : `did you mean ${intended}? It`
+    throw new UserError(`${what} has no option ${name}; ${hint} takes ${names.join(', ')}`)
   }
 }

@@ -185,7 +185,7 @@ describe('testing: invalid uses of startCluster', () => {
 
   it('names an option and a setting that do not exist, and leaves nothing behind', async () => {
     const odd = { node: 3 } as object
-    await assert.rejects(startCluster(odd), /no option node; it takes nodes, settings, seed/)
+    await assert.rejects(startCluster(odd), /no option node; did you mean nodes\?/)
     await assert.rejects(startCluster({ nodes: 0 }), /one to 9 nodes, not 0/)
     // The test harness also checks that this failed start leaves no socket or timer open.
     const settings = { 'num.partition': 5 }

@@ -48,18 +48,18 @@ const NODES_MAX = 9
 const PORT_MAX = 65_535
 const PARTITIONS_MAX = 0x7fff_ffff
 
-const OPTIONS: readonly string[] = [
-  'nodes',
-  'settings',
-  'seed',
-  'directory',
-  'schemaRegistry',
-  'tiered',
-  'port',
-  'topics',
-  'users',
-  'tls',
-]
+const OPTIONS: OptionNames<TestClusterOptions> = {
+  nodes: true,
+  settings: true,
+  seed: true,
+  directory: true,
+  schemaRegistry: true,
+  tiered: true,
+  port: true,
+  topics: true,
+  users: true,
+  tls: true,
+}
 const TOPIC_OPTIONS: OptionNames<TestTopic> = {
   name: true,
   partitions: true,
@@ -69,10 +69,7 @@ const TOPIC_OPTIONS: OptionNames<TestTopic> = {
 
 /** Throws UserError. */
 export function checkOptions(options: TestClusterOptions): void {
-  const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name))
-  if (unknown !== undefined) {
-    throw new UserError(`startCluster has no option ${unknown}; it takes ${OPTIONS.join(', ')}`)
-  }
+  checkOptionNames('startCluster()', options, OPTIONS)
   const { nodes = NODES_DEFAULT, directory, port, topics = [], users } = options
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > NODES_MAX) {
     throw new UserError(`startCluster takes one to ${NODES_MAX} nodes, not ${String(nodes)}`)

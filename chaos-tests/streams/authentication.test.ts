@@ -126,7 +126,7 @@ describe('chaos-tests/streams: client certificates and OAUTHBEARER', () => {
   it('processes records with a token from a file', async () => {
     const tokenFile = write('token', tokenFor('kafka'))
     const login = { mechanism: 'OAUTHBEARER', tokenFile } as const
-    await countsRecords('oauth', { brokers: oauth, tls: { ca }, login })
+    await countsRecords('oauth', { brokers: oauth, tls: { ca }, sasl: login })
   })
 
   it('processes records with a token function and SASL extensions', async () => {
@@ -167,6 +167,6 @@ describe('chaos-tests/streams: client certificates and OAUTHBEARER', () => {
 
   it('reports a token for another audience', async () => {
     const login = { mechanism: 'OAUTHBEARER', token: tokenFor('shop') } as const
-    await refuses({ brokers: oauth, tls: { ca }, login }, /token/)
+    await refuses({ brokers: oauth, tls: { ca }, sasl: login }, /token/)
   })
 })

@@ -33,7 +33,7 @@ describe('chaos-tests/streams: each', () => {
   it('runs the first example of docs/build/streams.md', async () => {
     const lines: string[] = []
     const shop = app('shop', (t) => {
-      const options = { state: json<number>(), tries: 5, dead: 'orders-dead' }
+      const options = { state: json<number>(), attempts: 5, deadLetter: 'orders-dead' }
       t.each('spending', orders, options, async (order, { key, state, send }) => {
         const spent = (state.get() ?? 0) + order.amount
         state.set(spent)

@@ -49,7 +49,7 @@ describe('chaos-tests/streams: a secured cluster', () => {
   }
 
   it('produces and consumes with TLS and SASL', async () => {
-    const options = { brokers, tls, login, log: () => {} }
+    const options = { brokers, tls, sasl: login, log: () => {} }
     const cluster = clusterOf(accessOf('test', options))
     const click = { key: Buffer.from('ann'), value: Buffer.from('/home') }
     await new Producer(cluster).send('clicks', [click, click]).finally(() => cluster.close())
@@ -59,11 +59,11 @@ describe('chaos-tests/streams: a secured cluster', () => {
   })
 
   it('reports missing TLS, CA or credentials, and a wrong password', async () => {
-    await refuses({ login }, /closed the connection.*tls: .*sasl: /)
-    await refuses({ login, tls: true }, /certificate.*tls: \{ ca/)
-    await refuses({ tls, login: { ...login, password: 'wrong' } }, /authentication as \S+ failed/)
+    await refuses({ sasl: login }, /closed the connection.*tls: .*sasl: /)
+    await refuses({ sasl: login, tls: true }, /certificate.*tls: \{ ca/)
+    await refuses({ tls, sasl: { ...login, password: 'wrong' } }, /authentication as \S+ failed/)
     await refuses(
-      { tls, login: { ...login, mechanism: 'SCRAM-SHA-256' } },
+      { tls, sasl: { ...login, mechanism: 'SCRAM-SHA-256' } },
       /SCRAM-SHA-256.*SCRAM-SHA-512/,
     )
     await refuses({ tls }, /closed the connection.*sasl: /)
@@ -71,7 +71,7 @@ describe('chaos-tests/streams: a secured cluster', () => {
 
   it('rejects invalid options', async () => {
     await refuses({ tls: { ca: 'ca.pem' } }, /tls.ca must contain PEM/)
-    await refuses({ login: { user: 'ann', password: '' } }, /both a user and a password/)
-    await refuses({ login: { ...login, mechanism: 'GSSAPI' as never } }, /must be one of SCRAM/)
+    await refuses({ sasl: { user: 'ann', password: '' } }, /both a user and a password/)
+    await refuses({ sasl: { ...login, mechanism: 'GSSAPI' as never } }, /must be one of SCRAM/)
   })
 })

@@ -1,6 +1,5 @@
 /** Tests the errors of `start` on a cluster where the application cannot run. */
 import assert from 'node:assert/strict'
-import { closedAddress } from '../../base/testing/closed-address.ts'
 import { app, type Duration, json, string, topic, tumbling } from '../../libraries/streams/app.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { Client } from './client.ts'
@@ -56,19 +55,6 @@ describe('chaos-tests/streams: start', () => {
     })
     await restarted
     await running.close()
-  })
-
-  it('warns of the unknown options of operators, windows and start', async () => {
-    const misspelt = app('misspelt', (t) => {
-      t.stream(numbers, { deadletter: 'dead' } as never)
-        .window(tumbling('1m', { grace: 0, retension: '1h' } as never))
-        .count('counts')
-    })
-    const lines: string[] = []
-    const options = { brokers: await closedAddress(), connectTimeout: 0, commitevery: 1 }
-    await assert.rejects(misspelt.start({ ...options, log: (line) => lines.push(line) }))
-    const suggested = lines.flatMap((line) => /did you mean (\w+)/.exec(line)?.[1] ?? [])
-    assert.deepEqual(suggested, ['deadLetter', 'retention', 'commitEvery'])
   })
 
   it('fails when no broker is reachable', async () => {

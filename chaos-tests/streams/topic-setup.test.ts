@@ -4,7 +4,7 @@ import { app, string, topic } from '../../libraries/streams/app.ts'
 import { prepareTopics } from '../../libraries/streams/topic-setup.ts'
 
 const words = topic('words', { key: string, value: string })
-const careful = app('careful', (t) => t.stream(words, { dead: 'dead' }))
+const careful = app('careful', (t) => t.stream(words, { deadLetter: 'dead' }))
 
 async function outcomeOn(fake: FakeCluster): Promise<string> {
   const client = fake.client({ timeoutMs: 4000 })

@@ -119,7 +119,7 @@ export class GuideCluster {
 
   optionsOf(user: string) {
     const tls = { ca: readFileSync(join(this.directory, 'certificates/ca.pem')) }
-    const security = this.#isSecured && { tls, login: { user, password: PASSWORD } }
+    const security = this.#isSecured && { tls, sasl: { user, password: PASSWORD } }
     return { brokers: this.brokers, ...security, log() {} }
   }
 

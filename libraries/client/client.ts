@@ -30,7 +30,7 @@ export type { Duration } from './options/duration.ts'
 export type { Codec } from './topics/codec.ts'
 export { bytes, json, string } from './topics/codec.ts'
 export type { Topic } from './topics/topic.ts'
-export { strictTopic as topic } from './topics/topic.ts'
+export { topic } from './topics/topic.ts'
 export type * from './types.ts'
 
 /** Resolves when a broker has accepted the client. It waits for brokers that are still starting. */

@@ -1,5 +1,4 @@
 /** Connects a client with the real clock and network. */
-import { UserError } from '../../base/errors.ts'
 import { checkOptionNames, type OptionNames } from '../../base/option-names.ts'
 import { realRandom } from '../../base/real/random.ts'
 import { CODECS } from '../../base/wire/batch/compression.ts'
@@ -7,7 +6,7 @@ import { ConnectedClient, DEFAULT_SETTINGS } from './connected-client.ts'
 import { holdThread, KeepAlive, type KeepAliveOptions } from './keep-alive/keep-alive.ts'
 import { accessOf, clusterOf, startUp } from './options/access.ts'
 import { explainConnection } from './options/connection-errors.ts'
-import { hostOf, LIBRARY_OPTIONS, unknownNestedOptions } from './options/host.ts'
+import { hostOf, LIBRARY_OPTIONS } from './options/host.ts'
 import { interruptibly } from './options/signals.ts'
 import { between, oneOf, text, wholeMs } from './options/values.ts'
 import { registerParent } from './parent.ts'
@@ -26,8 +25,6 @@ const CLIENT_OPTIONS: OptionNames<ClientOptions> = {
 
 export async function connect(options: ClientOptions): Promise<Client> {
   checkOptionNames('connect()', options, CLIENT_OPTIONS)
-  const [unknown] = unknownNestedOptions(options)
-  if (unknown !== undefined) throw new UserError(unknown)
   const {
     clientId = 'odradek',
     compression = DEFAULT_SETTINGS.compression,

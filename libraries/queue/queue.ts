@@ -15,7 +15,7 @@ import type { Cluster } from '../client/cluster.ts'
 import { deliveryTimedOut } from '../client/errors.ts'
 import { KeepAlive } from '../client/keep-alive/keep-alive.ts'
 import { type Access, accessOf, clusterOf, startUp } from '../client/options/access.ts'
-import { type Host, hostOf, unknownNestedOptions, warnOfOptions } from '../client/options/host.ts'
+import { type Host, hostOf } from '../client/options/host.ts'
 import { interruptibly } from '../client/options/signals.ts'
 import { type Parent, parentOf } from '../client/parent.ts'
 import type { ProducerRecord } from '../client/producer.ts'
@@ -134,7 +134,6 @@ class TopicQueue<T> implements Queue<T> {
     } else {
       this.#access = accessOf(name, options)
       this.#host = hostOf(options)
-      warnOfOptions(this.#host.log, 'queue.unknown_option', unknownNestedOptions(options))
     }
   }
 

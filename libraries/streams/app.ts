@@ -34,7 +34,6 @@ import type { Definition } from './graph/definition.ts'
 import { describe } from './graph/describe.ts'
 import { declaredIn } from './graph/partitioners.ts'
 import type { Running, StartOptions } from './running.ts'
-import { takeUnknownOptions } from './unknown-options.ts'
 
 export { UserError, type UserErrorCode } from '../../base/errors.ts'
 export { ClientError, KafkaError, ProcessingError } from '../client/errors.ts'
@@ -168,7 +167,6 @@ export function app<R>(name: string, build: (t: Builder) => R): App<R> {
     guards: flow.guards,
     loops: new Set<string>(),
   }
-  const unknownOptions = takeUnknownOptions()
   return {
     ...definition,
     made,
@@ -176,7 +174,7 @@ export function app<R>(name: string, build: (t: Builder) => R): App<R> {
     start: async (options) => {
       // Load the Kafka client lazily: it is most of the code, and tests do not need it.
       const { start } = await import('./start.ts')
-      return start(definition, made, options, unknownOptions)
+      return start(definition, made, options)
     },
   }
 }

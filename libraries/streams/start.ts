@@ -1,18 +1,13 @@
 /** Starts an application with the real clock, network and disk. */
 
-import { type OptionNames, unknownOptions } from '../../base/option-names.ts'
+import { checkOptionNames, type OptionNames } from '../../base/option-names.ts'
 import { RealDisk } from '../../base/real/disk.ts'
 import { realKvStores } from '../../base/real/kv.ts'
 import { realRandom } from '../../base/real/random.ts'
 import { KeepAlive } from '../client/keep-alive/keep-alive.ts'
 import { accessOf, clusterOf, startUp } from '../client/options/access.ts'
 import { durationMs } from '../client/options/duration.ts'
-import {
-  hostOf,
-  LIBRARY_OPTIONS,
-  unknownNestedOptions,
-  warnOfOptions,
-} from '../client/options/host.ts'
+import { hostOf, LIBRARY_OPTIONS } from '../client/options/host.ts'
 import { withExplanation } from './error-messages.ts'
 import type { Definition } from './graph/definition.ts'
 import { cacheDirectory, hostname } from './process.ts'
@@ -34,15 +29,10 @@ export async function start<R>(
   definition: Definition,
   made: R,
   options: StartOptions,
-  unknownInTopology: readonly string[],
 ): Promise<Running<R>> {
+  checkOptionNames('start()', options, START_OPTIONS)
   const { guarantee = 'exactly-once' } = options
   const { log, tracer, onSignals } = hostOf(options)
-  warnOfOptions(log, 'streams.unknown_option', [
-    ...unknownInTopology,
-    ...unknownOptions('start()', options, START_OPTIONS),
-    ...unknownNestedOptions(options),
-  ])
   const access = accessOf(definition.name, options)
   const sessionTimeoutMs = durationMs(options.sessionTimeout ?? SESSION_TIMEOUT)
   const cluster = clusterOf(access)

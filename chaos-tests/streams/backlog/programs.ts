@@ -224,7 +224,7 @@ const ENDS: readonly Stage<void, Result>[] = [
     name: 'ordered',
     build: (stream) => {
       const sum = { init: () => 0, add: (all: number, { n }: Event) => mixed(all, n) }
-      stream.ordered().aggregate('mixed', sum).updates({ every: 'record' }).to(results)
+      stream.aggregate('mixed', sum).updates({ every: 'record' }).to(results)
     },
     compute: (rows) => {
       const all = new Map<string, number>()
@@ -287,7 +287,7 @@ export class Program {
     const time = ({ atMs }: Event) => atMs
     const read = (from: typeof events) => {
       // Live partitions are minutes apart in event time, so the others must wait for each of them.
-      const quiet = this.isLive ? ({ quiet: '10s' } as const) : {}
+      const quiet = this.isLive ? ({ quiet: '10s', strict: true } as const) : {}
       const options = { maxAhead: '1d', ...quiet, ...(this.isTimeInValue && { time }) } as const
       return t.stream(from, options).filter(({ atMs }) => atMs <= LAST_MS)
     }

@@ -49,6 +49,7 @@ const KINDS: readonly (readonly [kind: Operator['kind'], weight: number])[] = [
 ]
 /** The operators that accept records without a key. */
 const WITHOUT_KEY = ['filter', 'map', 'flatMap', 'split', 'merge', 'keyBy', 'to']
+const WITH_TWO_INPUTS = ['merge', 'lookup', 'leftLookup', 'join', 'leftJoin', 'outerJoin']
 const OPERATORS_MAX = 9
 const RECORDS_MAX = 40
 /** Limits the combinations of records in chained joins, which would otherwise exhaust the heap. */
@@ -161,6 +162,11 @@ class Operators {
   readonly #degrees: number[] = []
   /** Indexes of the streams and tables that have a downstream operator. */
   readonly #read = new Set<number>()
+  /**
+   * Indexes of those whose records come from closing windows. Kafka Streams emits them at another
+   * moment, so they must not meet other records or enter another window.
+   */
+  readonly #delayed = new Set<number>()
 
   constructor() {
     this.#source('stream')
@@ -203,17 +209,25 @@ class Operators {
       this.#append({ kind, from, name }, { is: 'stream', keys: this.#keysOf(from) })
       return
     }
-    const from = this.#pick(wanted, (one) => {
+    const isFold = kind === 'count' || kind === 'reduce' || kind === 'aggregate'
+    const needsTime = WITH_TWO_INPUTS.includes(kind) || (isFold && window !== undefined)
+    const from = this.#pick(wanted, (one, at) => {
+      if (needsTime && this.#delayed.has(at)) return false
       return one.is === 'stream' && (one.keys !== 'none' || WITHOUT_KEY.includes(kind))
     })!
     const keys = this.#keysOf(from)
     const stream: Output = { is: 'stream', keys }
+    const pickOther = (is: Output['is']) => {
+      return this.#pick(
+        other,
+        (one, at) => one.is === is && one.keys === keys && !this.#delayed.has(at),
+      )
+    }
     if (kind === 'merge' || kind === 'lookup' || kind === 'leftLookup') {
-      const is = kind === 'merge' ? 'stream' : 'table'
-      const found = this.#pick(other, (one) => one.is === is && one.keys === keys)
+      const found = pickOther(kind === 'merge' ? 'stream' : 'table')
       if (found !== undefined) this.#append({ kind, from, with: found }, stream)
     } else if (kind === 'join' || kind === 'leftJoin' || kind === 'outerJoin') {
-      const found = this.#pick(other, (one) => one.is === 'stream' && one.keys === keys)!
+      const found = pickOther('stream')!
       this.#append({ kind, from, with: found, name, bounds }, stream)
     } else if (kind === 'to') {
       this.#append({ kind, from, name, n: n % 3 })
@@ -283,8 +297,8 @@ class Operators {
     this.#append({ kind, name }, { is, keys: kind === 'keyless' ? 'none' : 'text' })
   }
 
-  #pick(wanted: number, fits: (one: Output) => boolean): number | undefined {
-    const found = this.#outputs.flatMap((one, at) => (fits(one) ? [at] : []))
+  #pick(wanted: number, fits: (one: Output, at: number) => boolean): number | undefined {
+    const found = this.#outputs.flatMap((one, at) => (fits(one, at) ? [at] : []))
     return found[wanted % found.length]
   }
 
@@ -296,6 +310,10 @@ class Operators {
     this.all.push(operator)
     if ('from' in operator) this.#read.add(operator.from)
     if ('with' in operator) this.#read.add(operator.with)
+    const isDelayed =
+      ['final', 'leftJoin', 'outerJoin'].includes(operator.kind) ||
+      ('from' in operator && this.#delayed.has(operator.from))
+    if (isDelayed) for (const at of outputs.keys()) this.#delayed.add(this.#outputs.length + at)
     this.#outputs.push(...outputs)
     const left = 'from' in operator ? this.#degrees[operator.from]! : 1
     const right = 'with' in operator ? this.#degrees[operator.with]! : 0

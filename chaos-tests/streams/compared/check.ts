@@ -10,14 +10,14 @@ import { readable } from './topology.ts'
 
 /** Throws an error with the difference and the topology, ready to save as a regression case. */
 export async function checkRandom(java: JavaSide, seed: number, numRuns: number): Promise<void> {
-  const property = fc.asyncProperty(topologies, async (topology) => {
-    fc.pre(!hasCrossing(topology))
-    const [theirs, ours] = await Promise.all([java.run(topology), runOurs(topology)])
-    fc.pre(theirs.hasEarlyUnmatched !== true)
+  const property = fc.asyncProperty(topologies, async (generated) => {
+    fc.pre(!hasCrossing(generated))
+    const { topology, theirs } = await java.runAgreed(generated)
+    const ours = await runOurs(topology)
     assert.deepEqual(readable(topology, ours), readable(topology, theirs))
   })
   const { failed, counterexample, errorInstance } = await fc.check(property, { seed, numRuns })
   if (!failed) return
-  const reason = messageOf(errorInstance)
-  throw new Error(`seed ${seed}: ${JSON.stringify(counterexample?.[0])}\n${reason}`)
+  const shrunk = counterexample === null ? undefined : await java.runAgreed(counterexample[0])
+  throw new Error(`seed ${seed}: ${JSON.stringify(shrunk?.topology)}\n${messageOf(errorInstance)}`)
 }

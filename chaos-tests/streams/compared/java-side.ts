@@ -6,6 +6,11 @@ import type { Outcome, Topology } from './topology.ts'
 
 const FLAGS = ['-Xmx512M', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Dlog4j2.level=FATAL']
 
+interface Response extends Outcome {
+  /** The index of the first record whose results depend on a rule of time that we do not share. */
+  readonly otherTimeAt?: number
+}
+
 export class JavaSide implements AsyncDisposable {
   readonly #child: ChildProcessWithoutNullStreams
   readonly #waiting: { resolve: (line: string) => void; reject: (error: Error) => void }[] = []
@@ -34,12 +39,24 @@ export class JavaSide implements AsyncDisposable {
     })
   }
 
-  async run(topology: Topology): Promise<Outcome> {
+  /**
+   * Runs a topology without the records whose results depend on a rule of time in which we differ
+   * intentionally: an operator has missed the record with the highest timestamp, a record meets a
+   * closed session or join window, or a join emits an unmatched record at another moment.
+   */
+  async runAgreed(topology: Topology): Promise<{ topology: Topology; theirs: Outcome }> {
+    const theirs = await this.run(topology)
+    if (theirs.otherTimeAt === undefined) return { topology, theirs }
+    const records = topology.records.toSpliced(theirs.otherTimeAt, 1)
+    return this.runAgreed({ ...topology, records })
+  }
+
+  async run(topology: Topology): Promise<Response> {
     const line = await new Promise<string>((resolve, reject) => {
       this.#waiting.push({ resolve, reject })
       this.#child.stdin.write(`${JSON.stringify(topology)}\n`)
     })
-    const response = JSON.parse(line) as Outcome & { readonly error?: string }
+    const response = JSON.parse(line) as Response & { readonly error?: string }
     if (response.error === undefined) return response
     throw new Error(`Kafka Streams rejected the topology: ${response.error}`)
   }

@@ -164,7 +164,7 @@ class Interpreter {
     if (kind !== 'table') {
       const read = kind === 'keyless' ? topic(name, { value: string }) : from
       const stream = this.#t.stream<unknown, string>(read as Topic<unknown, string>, {
-        dead: 'dead',
+        deadLetter: 'dead',
       })
       this.#streams.push(stream as AnyStream)
       return stream
@@ -291,7 +291,6 @@ export function hasCrossing(topology: Topology): boolean {
 
 /** A wall-clock time far from all record timestamps. */
 const START_MS = 10_000_000
-const LATER_MS = 50
 /** The key of the changelog entry with a store's clock, which Kafka Streams does not have. */
 const CLOCK = Buffer.from(CLOCK_IN_CHANGELOG, 'latin1').toString('base64')
 
@@ -301,7 +300,6 @@ export async function runOurs(topology: Topology): Promise<Outcome> {
   const d = driver(built, {
     partitions: 1,
     everyUpdate: true,
-    hasKafkaTime: true,
     startMs: START_MS,
   })
   const streams = topology.operators.flatMap((one) =>
@@ -312,7 +310,7 @@ export async function runOurs(topology: Topology): Promise<Outcome> {
     if (record.isTriedInVain === true && streams.includes(record.topic)) {
       await Promise.all(sending)
       mustFail = true
-      await send(d, { ...record, timestampMs: record.timestampMs + LATER_MS })
+      await send(d, record)
       mustFail = false
     }
     sending.push(send(d, record))

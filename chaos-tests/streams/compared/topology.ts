@@ -86,8 +86,8 @@ export interface InputRecord {
   readonly value: string | null
   readonly timestampMs: number
   /**
-   * Applies only to Odradek. Before this record, send a copy that has a later timestamp and that
-   * fails after all operators have processed it. The failed copy must not affect the results.
+   * Applies only to Odradek. Before this record, send a copy that fails after all operators have
+   * processed it. The failed copy must not affect the results.
    */
   readonly isTriedInVain?: boolean
   /**
@@ -109,11 +109,6 @@ export type Written = readonly [key: string | null, value: string | null, timest
 
 /** The results of running a topology on either implementation. */
 export interface Outcome {
-  /**
-   * Whether a left or outer join received a record after its window but within the grace period.
-   * Kafka Streams emits that as unmatched immediately, whereas we wait for the grace period.
-   */
-  readonly hasEarlyUnmatched?: boolean
   readonly outputs: Readonly<Record<string, readonly Written[]>>
   readonly changelogs: Readonly<Record<string, readonly Written[]>>
   /** Rows of each store, as text. */

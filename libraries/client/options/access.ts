@@ -1,6 +1,7 @@
 /** The connection settings of an application: bootstrap servers, TLS and SASL credentials. */
 import { readFileSync } from 'node:fs'
 import { UserError } from '../../../base/errors.ts'
+import { checkOptionNames, type OptionNames } from '../../../base/option-names.ts'
 import { realClock } from '../../../base/real/clock.ts'
 import { RealNetwork } from '../../../base/real/network.ts'
 import { realRandom } from '../../../base/real/random.ts'
@@ -31,21 +32,34 @@ const TOKEN_MS_MIN = 1000
 const CONNECT_TIMEOUT = '30s'
 const ADDRESS = /^(\[[0-9a-fA-F:.]+(%[\w.-]+)?\]|[^\s:]+):\d{1,5}$/
 const MECHANISMS: readonly Login['mechanism'][] = ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN']
+const PASSWORD_OPTIONS: OptionNames<Login> = {
+  user: true,
+  password: true,
+  mechanism: true,
+  delegationToken: true,
+}
+const OAUTH_OPTIONS = {
+  mechanism: true,
+  extensions: true,
+  token: true,
+  tokenFile: true,
+  tokenEndpoint: true,
+  clientId: true,
+  clientSecret: true,
+  scope: true,
+}
 
 /**
  * Validates the connection options. Throws UserError, whose message never includes the password.
  */
 export function accessOf(clientId: string, options: ConnectionOptions): Access {
-  const { brokers, tls, sasl, login = sasl, connectTimeout = CONNECT_TIMEOUT } = options
-  if (sasl !== undefined && login !== sasl) {
-    throw new UserError('sasl and login are two names for the same option; use only sasl')
-  }
+  const { brokers, tls, sasl, connectTimeout = CONNECT_TIMEOUT } = options
   return {
     connectTimeoutMs: durationMs(connectTimeout),
     clientId,
     bootstrap: addressesOf(brokers),
     trust: trustOf(tls),
-    login: login && (login.mechanism === 'OAUTHBEARER' ? oauthLoginOf(login) : loginOf(login)),
+    login: sasl && (sasl.mechanism === 'OAUTHBEARER' ? oauthLoginOf(sasl) : loginOf(sasl)),
   }
 }
 
@@ -103,6 +117,7 @@ function addressesOf(brokers: string | readonly string[]): string[] {
 }
 
 function oauthLoginOf(login: OAuthLogin): OAuthLogin {
+  checkOptionNames('sasl', login, OAUTH_OPTIONS)
   const common = { mechanism: login.mechanism, extensions: extensionsOf(login) }
   const isText = (value: unknown) => typeof value === 'string' && value !== ''
   if ('token' in login && (isText(login.token) || typeof login.token === 'function')) {
@@ -137,6 +152,7 @@ function extensionsOf({ extensions = {} }: OAuthLogin): Record<string, string> {
 }
 
 function loginOf(login: Login): CheckedLogin {
+  checkOptionNames('sasl', login, PASSWORD_OPTIONS)
   const { user, password, mechanism = 'SCRAM-SHA-512', delegationToken = false } = login
   if (!user || !password) throw new UserError('sasl requires both a user and a password')
   if (typeof user !== 'string' || typeof password !== 'string')

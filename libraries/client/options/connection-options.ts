@@ -11,8 +11,6 @@ export interface ConnectionOptions {
   readonly tls?: boolean | TlsOptions | undefined
   /** SASL credentials, for brokers that require authentication. */
   readonly sasl?: Login | OAuthLogin | undefined
-  /** @deprecated Use `sasl`. */
-  readonly login?: Login | OAuthLogin | undefined
   /** How long to wait for the first connection while no broker is up. Default: 30 s. */
   readonly connectTimeout?: Duration | undefined
 }

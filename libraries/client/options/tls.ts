@@ -1,18 +1,45 @@
 /** Validates the option `tls`. Throws UserError. */
 import { messageOf, UserError } from '../../../base/errors.ts'
+import { checkOptionNames, type OptionNames } from '../../../base/option-names.ts'
 import { secureContextOf } from '../../../base/real/tls.ts'
 import type { TlsTrust } from '../../../base/real/tls-trust.ts'
 import { clientIdentity } from '../../../base/security/client-identity.ts'
 import { KeyStoreError } from '../../../base/security/key-store.ts'
 import type { ConnectionOptions, TlsOptions } from './connection-options.ts'
-import { TLS_OPTIONS } from './host.ts'
 import { callback, checkFlags, text } from './values.ts'
+
+export const TLS_OPTIONS: OptionNames<TlsOptions> = {
+  ca: true,
+  cert: true,
+  key: true,
+  passphrase: true,
+  pfx: true,
+  crl: true,
+  servername: true,
+  checkServerIdentity: true,
+  rejectUnauthorized: true,
+  ciphers: true,
+  ecdhCurve: true,
+  sigalgs: true,
+  minVersion: true,
+  maxVersion: true,
+  minDHSize: true,
+  secureOptions: true,
+  secureProtocol: true,
+  ALPNProtocols: true,
+  secureContext: true,
+  allowPartialTrustChain: true,
+  honorCipherOrder: true,
+  requestCert: true,
+  enableTrace: true,
+}
 
 export function trustOf(tls: ConnectionOptions['tls'] = false): TlsTrust | undefined {
   if (typeof tls === 'boolean')
     return tls ? { authorities: undefined, checksHost: true } : undefined
   if (typeof tls !== 'object' || tls === null)
     throw new UserError(`tls must be true, false or an object, not ${JSON.stringify(tls)}`)
+  checkOptionNames('tls', tls, TLS_OPTIONS)
   const { ca, cert, key, ...rest } = tls
   const authorities = ca === undefined ? undefined : pemOf(ca)
   if (authorities?.includes('-----BEGIN ') === false)
@@ -29,7 +56,7 @@ export function trustOf(tls: ConnectionOptions['tls'] = false): TlsTrust | undef
 
 function nodeOptionsOf(given: object): NonNullable<TlsTrust['options']> {
   const options: NonNullable<TlsTrust['options']> = Object.fromEntries(
-    Object.entries(given).filter(([name, value]) => name in TLS_OPTIONS && value !== undefined),
+    Object.entries(given).filter(([, value]) => value !== undefined),
   )
   checkFlags(options, 'rejectUnauthorized')
   callback('tls.checkServerIdentity', options.checkServerIdentity)

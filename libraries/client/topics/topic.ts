@@ -31,11 +31,6 @@ export function topic<K, V>(
   codecs: { readonly key?: Codec<K> | undefined; readonly value: Codec<V> },
 ): Topic<K, V> {
   checkTopicName(name)
-  return { name, key: codecs.key, value: codecs.value }
-}
-
-/** Declares a topic and its codecs, like `topic`, but throws UserError for an invalid option. */
-export const strictTopic = ((name: string, codecs: { readonly value: Codec<unknown> }) => {
   checkOptionNames('topic()', codecs, { key: true, value: true })
   for (const [field, codec] of Object.entries({ value: undefined, ...(codecs as object) })) {
     const { encode, decode } = (codec ?? {}) as Partial<Codec<unknown>>
@@ -43,8 +38,8 @@ export const strictTopic = ((name: string, codecs: { readonly value: Codec<unkno
     if (field === 'key' && codec === undefined) continue
     throw new UserError(`the ${field} of topic ${name} must be a codec, such as string or json()`)
   }
-  return topic(name, codecs)
-}) as typeof topic
+  return { name, key: codecs.key, value: codecs.value }
+}
 
 /** Throws UserError unless the value is a topic. `what` names the function that received it. */
 export function expectTopic(what: string, value: unknown): void {

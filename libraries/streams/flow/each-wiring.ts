@@ -1,12 +1,12 @@
 /** Adds an `each` handler to a topology, with its sources and stores. */
 import { UserError } from '../../../base/errors.ts'
+import { checkOptionNames } from '../../../base/option-names.ts'
 import type { ConsumedRecord } from '../../client/fetched-batches.ts'
 import { durationMs } from '../../client/options/duration.ts'
 import { type Codec, string } from '../../client/topics/codec.ts'
 import type { Topic } from '../../client/topics/topic.ts'
 import type { Edge, Node } from '../graph/graph.ts'
 import type { StoredValue } from '../state/committed-store.ts'
-import { noteOptions } from '../unknown-options.ts'
 import { type EachSpec, each, timersOf, type Undecoded } from './calls/each.ts'
 import type { EachOptions, Topics } from './calls/each-types.ts'
 import { policyOf } from './calls/options.ts'
@@ -33,7 +33,7 @@ export function eachOfTopics(
   options: Options,
   run: EachSpec['run'],
 ): object {
-  noteOptions(name, options, { ...EACH_OPTIONS, ...TIME_OPTIONS })
+  checkOptionNames(name, options, { ...EACH_OPTIONS, ...TIME_OPTIONS })
   const isOne = typeof from.name === 'string'
   const topics = isOne ? [[undefined, from as AnyTopic] as const] : Object.entries(from as Topics)
   if (topics.length === 0) throw new UserError(`${name} must read at least one topic`)

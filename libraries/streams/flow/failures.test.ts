@@ -56,7 +56,7 @@ describe('a function that fails', () => {
 
   it('after an idle window closes costs one result', async () => {
     const idle = app('idle', (t) => {
-      const stream = t.stream(numbers, { idle: '1s', dead: 'dead' })
+      const stream = t.stream(numbers, { idle: '1s', deadLetter: 'dead' })
       sumsOf(stream)
         .final()
         .map(picky)

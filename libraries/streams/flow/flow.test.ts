@@ -83,10 +83,10 @@ describe('operators', () => {
   it('discard the effects of a record that fails, and dead-letter it', async () => {
     const careful = app('careful', (t) => {
       const sums = t
-        .stream(numbers, { dead: 'numbers-dead' })
+        .stream(numbers, { deadLetter: 'numbers-dead' })
         .reduce('sums', (sum, value) => sum + value)
       sums.updates().to(out)
-      t.stream(numbers, { dead: 'numbers-dead' }).map((value) => {
+      t.stream(numbers, { deadLetter: 'numbers-dead' }).map((value) => {
         if (value === 13) throw new Error('unlucky')
         return value
       })

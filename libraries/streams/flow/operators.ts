@@ -110,10 +110,6 @@ export function merge(inputs: readonly Edge[]): Node {
   return { ...plain('merge', inputs[0]!, (forward) => forward), inputs }
 }
 
-export function ordered(input: Edge): Node {
-  return { ...plain('ordered', input, (forward) => forward), isStrictWithQuiet: true }
-}
-
 export function plain(
   kind: string,
   input: Edge,

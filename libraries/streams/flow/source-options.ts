@@ -46,8 +46,6 @@ export interface StreamOptions<K = unknown, V = unknown> extends TimeOptions<K, 
    * downstream. Without one, such a record stops the application.
    */
   readonly deadLetter?: string | undefined
-  /** An older name for `deadLetter`. */
-  readonly dead?: string | undefined
 }
 
 export interface TableOptions<K = unknown, V = unknown>

@@ -3,6 +3,7 @@
  * invalid combinations do not compile.
  */
 import { UserError } from '../../../base/errors.ts'
+import { checkOptionNames } from '../../../base/option-names.ts'
 import { type Duration, durationMs } from '../../client/options/duration.ts'
 import {
   type Codec,
@@ -23,7 +24,6 @@ import { rowCodecOf, withSortedProperties } from '../stores/foreign-records.ts'
 import { entryCodec } from '../stores/pending.ts'
 import { type Store, windowedKeys } from '../stores/store.ts'
 import type { Fold } from '../stores/store-cache.ts'
-import { noteOptions } from '../unknown-options.ts'
 import {
   type AsyncChange,
   batchedSink,
@@ -43,7 +43,6 @@ import {
   flatMap,
   map,
   merge,
-  ordered,
   type RecordFunction,
   sink,
   source,
@@ -127,8 +126,6 @@ export interface Stream<K, V> {
     key: Codec<K2>,
     ...value: NeedsCodec<V>
   ): Stream<K2, V>
-  /** @deprecated Records always arrive in order, so this has no effect. */
-  ordered(): Stream<K, V>
   /** Writes to a topic, with the key from `keyOf` if given. A null value is a tombstone. */
   to(topic: Target<K, Exclude<V, null>> | Target<null, Exclude<V, null>>): void
   to<K2>(
@@ -495,7 +492,7 @@ export class Flow {
   }
 
   stream<K, V>(topic: Topic<K, V>, options: StreamOptions): Stream<K, V> {
-    noteOptions(`stream() of ${topic.name}`, options, STREAM_OPTIONS)
+    checkOptionNames(`stream() of ${topic.name}`, options, STREAM_OPTIONS)
     const known = this.#streams.get(topic.name)
     if (known !== undefined && known.topic !== topic) throw readTwice(this.#app, topic.name)
     if (known !== undefined) {
@@ -510,7 +507,7 @@ export class Flow {
   }
 
   table<K, V>(name: string, topic: Topic<K, V>, options: TableOptions): Table<K, V> {
-    noteOptions(name, options, TABLE_OPTIONS)
+    checkOptionNames(name, options, TABLE_OPTIONS)
     const { key } = topic as AnyTopic
     const value = rowCodecOf(keptValueOf(topic as AnyTopic))
     if (key === undefined)
@@ -585,7 +582,7 @@ export class Flow {
     const joinWith =
       (isLeft: boolean) =>
       (table: object, ...rest: [Join] | [object, Join]) => {
-        if (rest.length > 1) noteOptions('lookup()', rest[0], { by: true, wait: true })
+        if (rest.length > 1) checkOptionNames('lookup()', rest[0], { by: true, wait: true })
         const options: Lookup = {
           ...(rest.length > 1 && rest[0]),
           isLeft,
@@ -614,7 +611,12 @@ export class Flow {
         this.#claim(name)
         return this.#streamOf(this.#repartition(from, topic, keyOf), newKey, codec)
       },
-      ordered: () => same(ordered(from)),
+      ordered: () => {
+        throw new UserError(
+          'a stream has no ordered(), because its records are always in order; ' +
+            'to wait for a quiet partition, pass { strict: true } to stream()',
+        )
+      },
       to: (topic: Topic<unknown, unknown>, keyOf?: Change) => {
         this.#add(sink(from, topic, false, keyOf))
       },
@@ -643,7 +645,7 @@ export class Flow {
         return sumsOf(first, { detail: 'of distinct counts' }).count(name)
       },
       distinct: (name: string, options: DistinctOptions<unknown, unknown> = {}) => {
-        noteOptions(name, options, { by: true, within: true })
+        checkOptionNames(name, options, { by: true, within: true })
         const { by, within } = options
         const withinMs = within === undefined ? undefined : Math.ceil(durationMs(within))
         const untilMs = withinMs === undefined ? undefined : (ms: number) => ms + withinMs
@@ -699,12 +701,12 @@ export class Flow {
   #callers(from: Edge, key: AnyCodec | undefined) {
     return {
       mapAsync: (name: string, change: AsyncChange, options: MapAsyncOptions = {}) => {
-        noteOptions(name, options, MAP_ASYNC_OPTIONS)
+        checkOptionNames(name, options, MAP_ASYNC_OPTIONS)
         this.#claim(name)
         return this.#streamOf(this.#add(mapAsync(from, name, change, options)), key)
       },
       sink: (name: string, write: Write, options: SinkOptions = {}) => {
-        noteOptions(name, options, SINK_OPTIONS)
+        checkOptionNames(name, options, SINK_OPTIONS)
         this.#claim(name)
         this.#add(batchedSink(from, name, write, options))
       },
@@ -713,7 +715,7 @@ export class Flow {
         options: EachOptions<unknown, unknown, unknown>,
         run: EachSpec['run'],
       ) => {
-        noteOptions(name, options, EACH_OPTIONS)
+        checkOptionNames(name, options, EACH_OPTIONS)
         const inputs = { edges: [from], key, isUndecoded: false, keyless: 'its input topic' }
         return addEach(this.wiring, name, inputs, options, run)
       },
@@ -848,7 +850,7 @@ function keyOf({ key }: Edge, name: string): AnyCodec {
 }
 
 function portOf(options: UpdatesOptions): string {
-  noteOptions('updates()', options, { every: true })
+  checkOptionNames('updates()', options, { every: true })
   const { every = 'commit' } = options
   if (every === 'record') return EVERY_UPDATE
   if (every === 'commit') return 'results'

@@ -8,7 +8,7 @@ import type { Change } from '../stores/store-cache.ts'
 export const EVERY_UPDATE = 'every update'
 
 /** The operators that have one result for each record, so that the last update stays the last. */
-const ONE_TO_ONE = new Set(['map', 'mapAsync', 'merge', 'ordered', 'sink', 'to'])
+const ONE_TO_ONE = new Set(['map', 'mapAsync', 'merge', 'sink', 'to'])
 
 /**
  * Connects the operators that depend on what they receive to every update, because the updates that

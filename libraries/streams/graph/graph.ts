@@ -75,10 +75,6 @@ export interface Node {
    */
   readonly windowsInKeys?: (port: string) => number
   /**
-   * Whether version 0.1 sorted the operator's input, so that `quiet` before a `keyBy` is strict.
-   */
-  readonly isStrictWithQuiet?: boolean
-  /**
    * Set if other state is wrong without the entries of the store, so a release must not drop them.
    */
   readonly holdsWork?: HeldWork
@@ -247,8 +243,6 @@ export interface TaskContext {
   readonly partition: number
   readonly undo: UndoLog
   readonly isEager: boolean
-  /** Whether each window keeps its own time, which its records advance, as in Kafka Streams. */
-  readonly hasKafkaTime: boolean
   /**
    * Returns the operator's event time at the current step, or -1 if it is unknown. `pass` may not
    * have reached that time yet, because it also waits for partitions without records.

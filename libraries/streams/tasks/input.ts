@@ -49,7 +49,7 @@ import { type TimeFinding, TimeFindings } from './time-findings.ts'
 /** A fetch that is older than this no longer shows that a partition has no records. */
 const FRESH_MS = 2000
 /** How long a partition without traffic holds time back, and one that never had a record. */
-export const QUIET_MS = 30_000
+const QUIET_MS = 30_000
 const QUIET_IF_EMPTY_MS = 5000
 /** A record that was written longer than this after its time is a replay, and not just delayed. */
 const DELAY_MS_MAX = 3_600_000
@@ -67,8 +67,6 @@ export interface InputDeps {
   readonly clock: Clock
   readonly wallClock: WallClock
   readonly spill: Spill
-  /** Whether a record advances the time only after it has been processed without failing. */
-  readonly hasKafkaTime: boolean
   /** Replaces the default for sources that do not set `quiet`. */
   readonly quietMs?: number
   /** Set in the test driver. Returns true while `clock` tells nothing about a timestamp. */
@@ -396,7 +394,7 @@ export class Input implements TopicPartition {
   shift(hasFailed = false): void {
     assert(this.moment !== undefined, 'only a record with a stamp is processed')
     this.doneCount++
-    if (this.buffer?.moment === undefined && !(hasFailed && this.#deps.hasKafkaTime)) {
+    if (this.buffer?.moment === undefined) {
       const { ms } = this.moment
       const validMs = this.plan.isUnordered ? Math.max(this.#validMs, ms) : this.#validMs
       const isDelayed =
@@ -453,7 +451,7 @@ export class Input implements TopicPartition {
     }
     const ms = Math.max(clockMs, timeMs)
     this.moment = new Moment(ms, this.#tieAt(reader.offset), this.#seenMs(reader.offset))
-    this.#feed.onActive(this.#deps.hasKafkaTime ? -1 : ms)
+    this.#feed.onActive(ms)
     if (isJump && ms === 0) this.#awaitExistingRows()
   }
 

@@ -9,7 +9,6 @@ import type { ClockState, LoadedStore } from '../graph/graph.ts'
 import type { CommittedStore } from '../state/committed-store.ts'
 import { CLOCK_KEY, dueText, indexKey, indexPrefix, timeAt, timeText } from '../state/layout.ts'
 import { SortedKeys } from '../state/sorted-keys.ts'
-import { mergeableSessions, sessionStartMs } from '../stores/session-keys.ts'
 import type { Store } from '../stores/store.ts'
 
 export async function loadStore(store: Store, committed: CommittedStore): Promise<LoadedStore> {
@@ -41,9 +40,7 @@ export async function loadStore(store: Store, committed: CommittedStore): Promis
     if (key >= clock.emittedTo) due.add(key)
     if (store.kind !== 'window') index.add(indexKey(store.kind, key))
   }
-  const windows = { clock, due, newestMs }
-  if (store.kind !== 'session') return { committed, windows, index }
-  return { committed, windows, index: await withNeighbours(store, committed, index, fromMs) }
+  return { committed, windows: { clock, due, newestMs }, index }
 }
 
 /**
@@ -65,27 +62,4 @@ async function loadClock(
   if (stored !== undefined && kept!.timestampMs === timeMs) return stored
   const closedMs = Math.max(stored?.closedMs ?? 0, timeMs - lagMs)
   return { timeMs, closedMs, emittedTo: timeText(closedMs), latestMs: timeMs }
-}
-
-/** Adds the sessions before `farMs` that a record could still merge with those in `index`. */
-async function withNeighbours(
-  { reachMs }: Store,
-  committed: CommittedStore,
-  index: SortedKeys,
-  farMs: number,
-): Promise<SortedKeys> {
-  let found = index
-  for (let toMs = farMs; toMs > 0; ) {
-    let fromMs = toMs
-    for (const key of found) fromMs = Math.min(fromMs, sessionStartMs(key) - reachMs)
-    if (fromMs === toMs) break
-    // At least double the range, so that a long chain of sessions takes few passes.
-    fromMs = Math.min(fromMs, 2 * toMs - farMs)
-    for await (const [key] of committed.entries({ from: timeText(fromMs), to: timeText(toMs) })) {
-      found.add(indexKey('session', key))
-    }
-    found = SortedKeys.fromSorted(mergeableSessions(found, { farMs, reachMs, expiredMs: 0 }))
-    toMs = fromMs
-  }
-  return found
 }

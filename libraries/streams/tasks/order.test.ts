@@ -66,7 +66,7 @@ describe('records after keyBy', () => {
       [30, 10, 50],
       [20, 40],
     ]
-    const d = await onBacklog(times, (t) => byItem(t.stream(orders)).ordered().to(out))
+    const d = await onBacklog(times, (t) => byItem(t.stream(orders)).to(out))
     const records = d.readRecords(out)
     assert.deepEqual(values(records), ['at 20', 'at 30', 'at 10', 'at 40', 'at 50'])
     assert.ok(records.every(({ headers }) => headers === undefined))
@@ -85,27 +85,23 @@ describe('records after keyBy', () => {
     assert.deepEqual(values(d.read(out)), ['2 at 2'])
   })
 
-  for (const isOrdered of [true, false]) {
-    const release = isOrdered ? 'the same release' : 'a release that does not sort'
-    it(`wait for a quiet partition, and are each processed once by ${release}`, async () => {
-      const build = (isSorted: boolean) => {
-        return app('shop', (t) => {
-          const stream = byItem(t.stream(orders, { quiet: '1m' }))
-          ;(isSorted ? stream.ordered() : stream).to(out)
-        })
-      }
+  it('wait for a strict partition that is quiet, and are each processed once after an upgrade', async () => {
+    const build = (strict: boolean) => {
+      return app('shop', (t) => byItem(t.stream(orders, { strict, quiet: '1m' })).to(out))
+    }
+    for (const staysStrict of [true, false]) {
       const d = driver(build(true), { partitions: 2 })
       for (const timestampMs of [1, 4, 5, 2, 3]) {
         const partition = timestampMs === 2 || timestampMs === 3 ? 1 : 0
         await d.send(orders, 'any', `at ${timestampMs}`, { timestampMs, partition })
       }
       assert.deepEqual(values(d.read(out)), ['at 1', 'at 2', 'at 3'])
-      const next = await d.upgrade(build(isOrdered))
-      assert.deepEqual(values(next.read(out)), isOrdered ? [] : ['at 4', 'at 5'])
+      const next = await d.upgrade(build(staysStrict))
+      assert.deepEqual(values(next.read(out)), staysStrict ? [] : ['at 4', 'at 5'])
       await next.advance('62s')
-      assert.deepEqual(values(next.read(out)), isOrdered ? ['at 4', 'at 5'] : [])
-    })
-  }
+      assert.deepEqual(values(next.read(out)), staysStrict ? ['at 4', 'at 5'] : [])
+    }
+  })
 
   it('are in order if they return to the tasks that wrote them', async () => {
     const d = await onBacklog([[1, 2, 3]], (t) => {

@@ -108,22 +108,17 @@ export interface KeyedTopic {
 export interface PlanOptions {
   /** The handlers that are known to send to input topics. See `Dataflow`. */
   readonly loops: readonly string[]
-  /** Nothing is sorted, and each window keeps its own time, as in Kafka Streams. */
-  readonly hasKafkaTime: boolean
-  /** The default of `quiet`. */
-  readonly quietMs: number
 }
 
 const SAME_TIME: TimeMapping = (progressMs) => Number(progressMs)
 
 export function plansOf(parts: readonly Part[], options: PlanOptions): Plan[] {
   const flow = new Dataflow(parts, options.loops)
-  const staged = stagesOf(flow)
-  const stageOf = options.hasKafkaTime ? () => ({ lane: 0, depth: 0 }) : staged
+  const stageOf = stagesOf(flow)
   const timeOf = timeMappingsOf(flow)
   const clocks = clocksOf(flow, new Dataflow(parts), timeOf)
   const peers = new Map(parts.map((part) => [part, peersOf(flow, part, clocks)]))
-  const inputOf = inputPlanner(flow, options, stageOf, timeOf, [...peers.values()].flat())
+  const inputOf = inputPlanner(flow, stageOf, timeOf, [...peers.values()].flat())
   return parts.map((part) => {
     const deadLetters = new Map(part.nodes.map((node) => [node, deadLetterOf(flow, node)]))
     const hasCalls = part.nodes.some(({ calls }) => calls !== undefined)
@@ -210,7 +205,6 @@ function clocksOf(
 
 function inputPlanner(
   flow: Dataflow,
-  options: PlanOptions,
   stageOf: (node: Node) => Stage,
   timeOf: (node: Node) => TimeMapping,
   followed: readonly string[],
@@ -220,7 +214,6 @@ function inputPlanner(
   const beforeTables = upstreamOf(flow.nodes.flatMap(tablesOf))
   const beforeLookups = upstreamOf(flow.nodes.filter((node) => tablesOf(node).length > 0))
   const beforeMerges = upstreamOf(flow.nodes.filter(({ inputs }) => inputs.length > 1))
-  const strictByDefault = strictByDefaultIn(flow)
   // A row takes effect before the records that have the same time.
   const isRow = (topic: string) => flow.sourcesOf(topic).some((node) => beforeTables.has(node))
   const ranked = flow.parts.flatMap(topicsOf)
@@ -232,13 +225,11 @@ function inputPlanner(
     const [first] = nodes as [Node]
     const isTimed = nodes.some((node) => beforeTimed.has(node))
     const quietMs = sources.find((one) => one.quietMs !== undefined)?.quietMs
-    const isSorted = flow.writers.has(topic) && !options.hasKafkaTime
-    const hasOwnQuiet = (quietMs ?? options.quietMs) !== options.quietMs
+    const isSorted = flow.writers.has(topic)
     const isFollowed = followed.includes(topic)
     const lenientAheadMs = isTimed || isFollowed ? MAX_AHEAD_MS : Infinity
     const mayLoop = !isSorted && flow.nodes.some((node) => flow.canLoop(node, topic))
-    const hasOrder =
-      !options.hasKafkaTime && !first.source!.isOwn && (!isUnordered(first) || isTimed)
+    const hasOrder = !first.source!.isOwn && (!isUnordered(first) || isTimed)
     const hasLookups = nodes.some((node) => beforeLookups.has(node))
     const meetsOthers = hasLookups || isRow(topic) || nodes.some((node) => beforeMerges.has(node))
     const isOnlyLookingUp = hasLookups && !isRow(topic) && !isTimed && !isFollowed
@@ -268,9 +259,7 @@ function inputPlanner(
       meets: meetingTopicsOf(flow.partOf(first), first.source!),
       idleMs: sources.find(({ idleMs }) => idleMs !== undefined)?.idleMs,
       quietMs,
-      isStrict:
-        sources.find(({ isStrict }) => isStrict !== undefined)?.isStrict ??
-        (hasOwnQuiet && nodes.some((node) => strictByDefault.has(node))),
+      isStrict: sources.some(({ isStrict }) => isStrict === true),
     }
   }
 }
@@ -284,17 +273,6 @@ function graceMsOf(flow: Dataflow, sources: readonly Node[]): number {
   })
   const all = [...reached].flatMap(({ timing }) => (timing ? [timing.graceMs ?? 0] : []))
   return all.length === 0 ? 0 : Math.min(...all)
-}
-
-/**
- * Returns the operators before a `keyBy` that version 0.1 sorted. It had no option `strict`, and
- * programs written for it set `quiet` on these inputs for the same purpose.
- */
-function strictByDefaultIn(flow: Dataflow): Set<Node> {
-  const sorting = flow.nodes.filter(({ isStrictWithQuiet }) => isStrictWithQuiet)
-  const dependencies = (node: Node) => flow.dependencies(node)
-  const sinks = [...reachable(sorting, dependencies)].filter(({ kind }) => kind === 'keyBy')
-  return reachable(sinks, (node) => flow.feeding(node))
 }
 
 /**

@@ -27,7 +27,7 @@ import { withoutStamp } from '../time/stamp-headers.ts'
 import { type WallClock, wallClockOf } from '../time/wall-clock.ts'
 import { Drops } from './drops.ts'
 import { GlobalTables } from './global-tables.ts'
-import { Input, type InputDeps, QUIET_MS } from './input.ts'
+import { Input, type InputDeps } from './input.ts'
 import { type KeyCheck, keyChecksOf } from './key-check.ts'
 import { type Plan, plansOf } from './plan.ts'
 import { Queries } from './queries.ts'
@@ -44,8 +44,6 @@ export interface TasksDeps
   readonly spill?: Spill
   /** Emit every update of a row, instead of only the last one before each commit. */
   readonly isEager: boolean
-  /** Nothing is sorted, and each window keeps its own time, as in Kafka Streams. */
-  readonly hasKafkaTime?: boolean
   /** Replaces the wall clock that is derived from `clock`. */
   readonly wallClock?: WallClock
   /** Whether a crash can leave only the first records of a commit in a changelog. */
@@ -161,7 +159,6 @@ export class Tasks {
       app: app.name,
       spill: deps.spill ?? new Spill(),
       wallClock: deps.wallClock ?? wallClockOf(clock),
-      hasKafkaTime: deps.hasKafkaTime === true,
       highestOf: (topic) => this.#highest.get(topic) ?? NO_TIME,
       isBusy: () => deps.commitEveryMs > 0 && clock.monotonicMs() - this.#busyMs < TICK_MS,
       untilMs: () => this.untilMs,
@@ -190,8 +187,7 @@ export class Tasks {
 
   #plan(): Plan[] {
     const { parts, loops } = this.#app
-    const hasKafkaTime = this.#deps.hasKafkaTime === true
-    return plansOf(parts, { loops: [...loops].sort(), hasKafkaTime, quietMs: QUIET_MS })
+    return plansOf(parts, { loops: [...loops].sort() })
   }
 
   /**

@@ -30,7 +30,6 @@ export interface OperatorsDeps {
   readonly warn: TaskContext['warn']
   readonly warnOnce: TaskContext['warn']
   readonly isEager: boolean
-  readonly hasKafkaTime: boolean
   readonly topics: TopicFacts
   readonly global: (store: Store) => CommittedStore
   /** Called when other tasks should report on the input that existed at a time. */
@@ -94,7 +93,7 @@ export class Operators {
       const emitsLater = port !== ROW_CHANGES && (node.store ?? node.calls) !== undefined
       return all && emitsLater ? this.#host.steps.isolated(node, port, all, clock) : all
     })
-    if (clock !== undefined && (!this.#deps.hasKafkaTime || node.calls !== undefined)) {
+    if (clock !== undefined) {
       clock.keeper = this.keepers.get(node)!
       this.#stageOf(node).clocks.push(clock)
     }
@@ -241,8 +240,8 @@ export class Operators {
   #contextOf(node: Node, clock: OperatorClock | undefined): TaskContext {
     const { steps, plan, partition, loaded } = this.#host
     const { flow } = plan
-    const { hasKafkaTime, isEager, global } = this.#deps
-    const written = hasKafkaTime ? [] : flow.writtenBy(node)
+    const { isEager, global } = this.#deps
+    const written = flow.writtenBy(node)
     const isOrdered =
       written.length > 0 || flow.takers(node).some((one) => flow.needsOrder(one.node))
     const history = this.#histories.get(node)?.history
@@ -252,13 +251,12 @@ export class Operators {
       partition,
       undo: steps.undo,
       isEager,
-      hasKafkaTime,
       calls: steps.callsOf(node, isOrdered ? this.#stageOf(node) : undefined, clock),
       // A record without a stamp may have been written before the results that are due by its time.
       eventMs: () => (steps.moment.tie === '' ? -1 : clock!.eventMsAt(steps.moment)),
       horizonMs: () =>
         clock!.plan.eventMsAt(this.#host.lanes.get(plan.stageOf(node).lane)!.passedMs),
-      isOutlier: (ms) => !hasKafkaTime && isAheadOfClock(ms, steps.moment.ms),
+      isOutlier: (ms) => isAheadOfClock(ms, steps.moment.ms),
       checkRowTime: (table, key, row, timestampMs) => {
         if (row.value === undefined && !isUnordered(table)) {
           this.#missed.add(table.store!, key, timestampMs, this.#deps.wallClock.nowMs())
@@ -319,7 +317,7 @@ export class Operators {
   }
 
   #checkRowTime(lookup: Node, table: Node, row: Row, timestampMs: number): void {
-    if (row.timestampMs <= timestampMs + JUMP_MS || this.#deps.hasKafkaTime) return
+    if (row.timestampMs <= timestampMs + JUMP_MS) return
     const { steps, plan, partition } = this.#host
     const clockMs = steps.moment.ms
     // The result of a window is meant to see the rows of the time at which the window closes.
@@ -334,8 +332,7 @@ export class Operators {
   }
 
   #onWriter(node: Node, topic: string): void {
-    const { hasKafkaTime, onLoops, onWriter } = this.#deps
-    if (hasKafkaTime) return
+    const { onLoops, onWriter } = this.#deps
     if (this.#host.plan.flow.canLoop(node, topic)) onLoops([`${node.name} ${topic}`])
     else onWriter(node, topic)
   }

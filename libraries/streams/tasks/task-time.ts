@@ -24,7 +24,6 @@ export type GroupReports = 'none' | 'some' | 'all'
 export interface TimeDeps {
   readonly clock: Clock
   readonly wallClock: WallClock
-  readonly hasKafkaTime: boolean
   readonly topics: TopicFacts
   readonly groupReports: () => GroupReports
   /** Returns the highest time that any partition of a topic is known to have reached. */
@@ -68,7 +67,7 @@ export class TaskTime implements Listener {
     }
     this.#order = [...this.lanes.values()].reverse()
     for (const node of plan.part.nodes) {
-      if (deps.hasKafkaTime || plan.flow.writtenBy(node).length === 0) continue
+      if (plan.flow.writtenBy(node).length === 0) continue
       this.#reported.set(this.lanes.get(plan.stageOf(node).lane)!, undefined)
     }
     this.tick()

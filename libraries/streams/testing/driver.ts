@@ -11,6 +11,7 @@
 
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import { UserError } from '../../../base/errors.ts'
+import { checkOptionNames, type OptionNames } from '../../../base/option-names.ts'
 import { realClock } from '../../../base/real/clock.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import type { ConsumedRecord, FetchedBatches } from '../../client/fetched-batches.ts'
@@ -57,8 +58,6 @@ export interface DriverOptions {
   readonly partitions?: number | undefined
   /** The initial virtual time, in milliseconds since the epoch. Default: 0. */
   readonly startMs?: number | undefined
-  /** @internal Follows the rules of time of Kafka Streams, to compare the operators with it. */
-  readonly hasKafkaTime?: boolean | undefined
 }
 
 export interface KeyValue<K, V> {
@@ -73,6 +72,11 @@ export interface WrittenRecord<K, V> extends KeyValue<K, V> {
   readonly headers?: ConsumedRecord['headers']
 }
 
+const DRIVER_OPTIONS: OptionNames<DriverOptions> = {
+  everyUpdate: true,
+  partitions: true,
+  startMs: true,
+}
 const PARTITIONS = 3
 /** Microtasks to wait for a handler before falling back to a slower turn of the event loop. */
 const MICROTASKS_MAX = 8
@@ -116,6 +120,7 @@ export class Driver<R = unknown> {
 
   /** Call `driver()` instead of this constructor. */
   constructor(app: App<R>, options: DriverOptions) {
+    checkOptionNames('driver()', options, DRIVER_OPTIONS)
     this.#app = app
     this.#options = { ...options }
     this.#partitions = options.partitions ?? PARTITIONS
@@ -140,6 +145,7 @@ export class Driver<R = unknown> {
     value: V | null,
     options: Pick<ProducerRecord, 'timestampMs' | 'partition' | 'headers'> = {},
   ): Promise<void> {
+    checkOptionNames('send()', options, { timestampMs: true, partition: true, headers: true })
     await this.#ready
     this.#append(topic.name, {
       key: topic.key === undefined ? null : topic.key.encode(key),
@@ -307,7 +313,6 @@ export class Driver<R = unknown> {
         backupOf: (store) => this.#backupOf(store),
       },
       isEager: this.#options.everyUpdate ?? false,
-      hasKafkaTime: this.#options.hasKafkaTime ?? false,
       groupReports: () => 'all',
       quietMs: 0,
       isClockStopped: () => !this.#hasAdvanced,

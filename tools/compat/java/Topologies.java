@@ -14,10 +14,12 @@ import java.util.ArrayList;
 import java.util.Base64;
 import java.util.HashMap;
 import java.util.HashSet;
+import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
 import java.util.Set;
+import java.util.function.Consumer;
 import java.util.function.Function;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.Serde;
@@ -102,7 +104,38 @@ public final class Topologies {
   private final List<Object> timeTrackers = new ArrayList<>();
 
   private boolean isAsWritten;
-  private boolean hasEarlyUnmatched;
+  /** The highest timestamp of the input so far. */
+  private long inputMs = -1;
+  /** The index of the current input record. */
+  private int at;
+  /** The stream time of each windowed table. */
+  private final Map<Object, OperatorTime> times = new HashMap<>();
+  /** The stream times of the operators that emit results when their windows close. */
+  private final List<OperatorTime> closing = new ArrayList<>();
+  /** Whether the results depend on a rule of time that Odradek does not share. */
+  private boolean hasOtherTime;
+
+  /** The stream time of one operator, which only its own records advance. */
+  private final class OperatorTime {
+    long nowMs = -1;
+    /** The records of a left or outer join that have no match and have not been emitted yet. */
+    final Map<FixedKeyRecord<Object, Object>, Long> unmatchedUntilMs = new IdentityHashMap<>();
+    /** The index of the last input record at which the join emitted an unmatched record. */
+    int unmatchedAt = -1;
+
+    void advance(long timestampMs) {
+      nowMs = Math.max(nowMs, timestampMs);
+      check();
+    }
+
+    /** In Odradek, all input records advance the time of an operator. */
+    void check() {
+      hasOtherTime |= nowMs != inputMs;
+    }
+  }
+
+  /** One input of a join. A record at t matches the other side's records up to t + aheadMs. */
+  private record JoinSide(long aheadMs, boolean isOuter, List<FixedKeyRecord<Object, Object>> records) {}
 
   private Topologies() {}
 
@@ -144,8 +177,13 @@ public final class Topologies {
             name -> driver.createInputTopic(name, new StringSerializer(), new StringSerializer()));
         long timestampMs = record.get("timestampMs").longValue();
         String key = record.get("key").textValue();
+        inputMs = Math.max(inputMs, timestampMs);
         topic.pipeInput(key, record.get("value").textValue(), timestampMs);
+        if (hasOtherTime && !answer.has("otherTimeAt")) answer.put("otherTimeAt", at);
+        at++;
       }
+      closing.forEach(OperatorTime::check);
+      if (hasOtherTime && !answer.has("otherTimeAt")) answer.put("otherTimeAt", at - 1);
       ObjectNode read = answer.putObject("outputs");
       for (String name : outputs) read.set(name, records(driver, name));
       ObjectNode logs = answer.putObject("changelogs");
@@ -153,7 +191,6 @@ public final class Topologies {
         if (!name.endsWith("-table")) logs.set(name, records(driver, "app-" + name + "-changelog"));
       }
       for (String name : subscriptions) logs.set(name, records(driver, "app-" + name + "-changelog"));
-      answer.put("hasEarlyUnmatched", hasEarlyUnmatched);
       ObjectNode kept = answer.putObject("stores");
       for (String name : stores) kept.set(name, rows(driver, name));
       for (String name : handlerStores) kept.set(name, rows(driver, name));
@@ -372,10 +409,13 @@ public final class Topologies {
     JoinWindows windows = JoinWindows.ofTimeDifferenceAndGrace(Duration.ofDays(1), duration(bounds, "graceMs"))
         .before(duration(bounds, "beforeMs"))
         .after(duration(bounds, "afterMs"));
-    long[] timeMs = {-1};
+    OperatorTime time = new OperatorTime();
+    if (!kind.equals("join")) closing.add(time);
     long graceMs = windows.gracePeriodMs();
-    var left = watched(from(operator), timeMs, windows.afterMs, kind.equals("join") ? 0 : graceMs);
-    var right = watched(stream(operator.get("with")), timeMs, windows.beforeMs, kind.equals("outerJoin") ? graceMs : 0);
+    var leftSide = new JoinSide(windows.afterMs, !kind.equals("join"), new ArrayList<>());
+    var rightSide = new JoinSide(windows.beforeMs, kind.equals("outerJoin"), new ArrayList<>());
+    var left = watchJoin(from(operator), time, leftSide, rightSide, graceMs);
+    var right = watchJoin(stream(operator.get("with")), time, rightSide, leftSide, graceMs);
     StreamJoined<Object, Object, Object> kept = StreamJoined.with(TEXT, TEXT, TEXT)
         .withThisStoreSupplier(buffer(name + "-left", windows))
         .withOtherStoreSupplier(buffer(name + "-right", windows));
@@ -397,26 +437,65 @@ public final class Topologies {
     };
   }
 
-  /**
-   * Observes one input of a join. It notes a record that arrives within the grace period, and makes
-   * the join look for closed windows at every record, which it otherwise postpones by an estimate.
-   */
-  private KStream<Object, Object> watched(KStream<Object, Object> stream, long[] timeMs, long aheadMs, long graceMs) {
+  /** Observes the input of an operator with windows. */
+  private KStream<Object, Object> watch(
+      KStream<Object, Object> stream, OperatorTime time, Consumer<FixedKeyRecord<Object, Object>> onRecord) {
     if (isAsWritten) return stream;
     return valued(stream).processValues(() -> new ContextualFixedKeyProcessor<Object, Object, Object>() {
       @Override
       public void process(FixedKeyRecord<Object, Object> record) {
-        timeMs[0] = Math.max(timeMs[0], record.timestamp());
-        long endMs = record.timestamp() + aheadMs;
-        hasEarlyUnmatched |= endMs < timeMs[0] && endMs + graceMs >= timeMs[0];
-        try {
-          for (Object tracker : timeTrackers) field(tracker, "minTime").setLong(tracker, Integer.MIN_VALUE);
-        } catch (IllegalAccessException error) {
-          throw new IllegalStateException(error);
-        }
+        time.advance(record.timestamp());
+        onRecord.accept(record);
         context().forward(record);
       }
     });
+  }
+
+  /** Notes a record that may extend a closed session, which is final in Odradek. */
+  private KStream<Object, Object> watchWindows(KStream<Object, Object> stream, OperatorTime time, JsonNode window) {
+    if (!window.has("gapMs")) return watch(stream, time, record -> {});
+    long gapMs = window.get("gapMs").longValue();
+    List<FixedKeyRecord<Object, Object>> records = new ArrayList<>();
+    return watch(stream, time, record -> {
+      long closedMs = time.nowMs - gapMs - window.get("graceMs").longValue();
+      for (var other : withKey(records, record.key())) {
+        hasOtherTime |= other.timestamp() >= record.timestamp() - gapMs && other.timestamp() < closedMs;
+      }
+      records.add(record);
+    });
+  }
+
+  /**
+   * Notes a match with a record whose window has closed, a record that Kafka Streams emits as
+   * unmatched within the grace period, and a match of the record that closes an unmatched one,
+   * which Odradek emits first. It also makes the join look for closed windows at every record,
+   * which it otherwise postpones by an estimate.
+   */
+  private KStream<Object, Object> watchJoin(
+      KStream<Object, Object> stream, OperatorTime time, JoinSide own, JoinSide other, long graceMs) {
+    return watch(stream, time, record -> {
+      long endMs = record.timestamp() + own.aheadMs;
+      hasOtherTime |= own.isOuter && endMs < time.nowMs && endMs + graceMs >= time.nowMs;
+      if (time.unmatchedUntilMs.values().removeIf(untilMs -> untilMs < time.nowMs)) time.unmatchedAt = at;
+      if (own.isOuter) time.unmatchedUntilMs.put(record, endMs + graceMs);
+      for (var partner : withKey(other.records, record.key())) {
+        long otherEndMs = partner.timestamp() + other.aheadMs;
+        if (partner.timestamp() > endMs || record.timestamp() > otherEndMs) continue;
+        hasOtherTime |= time.unmatchedAt == at || Math.min(endMs, otherEndMs) + graceMs < time.nowMs;
+        time.unmatchedUntilMs.remove(record);
+        time.unmatchedUntilMs.remove(partner);
+      }
+      own.records.add(record);
+      try {
+        for (Object tracker : timeTrackers) field(tracker, "minTime").setLong(tracker, Integer.MIN_VALUE);
+      } catch (IllegalAccessException error) {
+        throw new IllegalStateException(error);
+      }
+    });
+  }
+
+  private static List<FixedKeyRecord<Object, Object>> withKey(List<FixedKeyRecord<Object, Object>> records, Object key) {
+    return records.stream().filter(one -> text(one.key()).equals(text(key))).toList();
   }
 
   private void findTimeTrackers(TopologyTestDriver driver) throws IllegalAccessException {
@@ -457,7 +536,8 @@ public final class Topologies {
     stores.add(name);
     String kind = operator.get("kind").textValue();
     JsonNode window = operator.get("window");
-    KStream<Object, Object> stream = window == null ? from(operator) : valued(from(operator));
+    OperatorTime time = new OperatorTime();
+    KStream<Object, Object> stream = window == null ? from(operator) : watchWindows(from(operator), time, window);
     KGroupedStream<Object, Object> grouped = stream.groupByKey(Grouped.with(TEXT, TEXT));
     Initializer<Object> init = () -> "i";
     Aggregator<Object, Object, Object> add = (key, value, sum) -> join(sum, value, n);
@@ -508,11 +588,13 @@ public final class Topologies {
     KTable<Object, Object> table = make.on(EmitStrategy.onWindowUpdate(), name);
     made.add(table);
     finals.put(table, make);
+    times.put(table, time);
   }
 
   /** Uses a separate store, because a store that emits on window close does not emit updates. */
   private KTable<Object, Object> finished(JsonNode operator, String store) {
     Object table = made.get(operator.get("from").intValue());
+    closing.add(times.get(table));
     return ended.computeIfAbsent(table, key -> finals.get(key).on(EmitStrategy.onWindowClose(), store));
   }
 

@@ -1,5 +1,6 @@
 /** One call of a handler. Its output and its changes are kept only if it succeeds. */
 
+import { checkOptionNames } from '../../../../base/option-names.ts'
 import type { RecordHeader } from '../../../../base/wire/batch/records.ts'
 import { durationMs } from '../../../client/options/duration.ts'
 import type { Codec } from '../../../client/topics/codec.ts'
@@ -7,6 +8,7 @@ import type { Topic } from '../../../client/topics/topic.ts'
 import type { Output } from '../../partition.ts'
 import { decoded } from '../../stores/store-cache.ts'
 import type { Moment } from '../../time/stamp.ts'
+import { SEND_OPTIONS } from '../option-names.ts'
 import type { KeyTimer, SendOptions, State } from './each-types.ts'
 
 /** What an attempt needs to know about its handler. */
@@ -103,6 +105,7 @@ export class Attempt {
 
   send(to: Topic<unknown, unknown>, key: unknown, value: unknown, options?: SendOptions): void {
     this.#expectRunning('send')
+    if (options !== undefined) checkOptionNames('send()', options, SEND_OPTIONS)
     const record = {
       key: to.key === undefined || key === null ? null : to.key.encode(key),
       value: value === null ? null : to.value.encode(value),

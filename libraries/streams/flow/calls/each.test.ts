@@ -31,7 +31,7 @@ function gate(): { readonly opened: Promise<void>; open(): void } {
 describe('streams/each', () => {
   it('runs the introductory example', async () => {
     const shop = app('shop', (t) => {
-      const options = { state: json<number>(), tries: 5, dead: 'orders-dead' }
+      const options = { state: json<number>(), attempts: 5, deadLetter: 'orders-dead' }
       t.each('spending', orders, options, async (order, { key, state, send }) => {
         const spent = (state.get() ?? 0) + order.amount
         state.set(spent)
@@ -83,7 +83,7 @@ describe('streams/each', () => {
   it('retries with backoff, and discards the effects of a failed attempt', async () => {
     const triedMs: number[] = []
     const flaky = app('flaky', (t) => {
-      const options = { state: json<{ n: number }>(), tries: 4, dead: 'orders-dead' }
+      const options = { state: json<{ n: number }>(), attempts: 4, deadLetter: 'orders-dead' }
       t.each('count', names, options, (value, { key, state, send, timestampMs }) => {
         const sum = state.get() ?? { n: 0 }
         sum.n++
@@ -122,7 +122,7 @@ describe('streams/each', () => {
     let isBad = true
     const seen: string[] = []
     const shop = app('shop', (t) => {
-      t.each('copy', names, { tries: 9, dead: 'orders-dead' }, (value, { key, send }) => {
+      t.each('copy', names, { attempts: 9, deadLetter: 'orders-dead' }, (value, { key, send }) => {
         seen.push(value)
         if (value === 'bad' && isBad) throw new Error('not yet')
         send(dead, key, value)
@@ -143,10 +143,10 @@ describe('streams/each', () => {
   })
 
   it('reports an undecodable record, and continues if there is a dead-letter topic', async () => {
-    const strict = (options: { dead?: string }) =>
-      app('strict', (t) => t.each('read', orders, { tries: 3, ...options }, () => {}))
+    const strict = (options: { deadLetter?: string }) =>
+      app('strict', (t) => t.each('read', orders, { attempts: 3, ...options }, () => {}))
     const text = topic('orders', { key: string, value: string })
-    const d = driver(strict({ dead: 'orders-dead' }), { partitions: 1 })
+    const d = driver(strict({ deadLetter: 'orders-dead' }), { partitions: 1 })
     await d.send(text, 'k', 'no json')
     assert.deepEqual(d.read(dead), [{ key: 'k', value: 'no json' }])
     assert.equal(d.logFields[0]!.event, 'streams.dead_lettered')
@@ -161,7 +161,7 @@ describe('streams/each', () => {
       t.each('last', words, { state: string }, (word, { state }) => state.set(word))
     })
     const after = app('kept', (t) => {
-      const options = { state: json<number>(), tries: 3, dead: 'words-dead' }
+      const options = { state: json<number>(), attempts: 3, deadLetter: 'words-dead' }
       t.each('last', words, options, (_, { state }) => state.set((state.get() ?? 0) + 1))
     })
     const d = driver(before)
@@ -202,7 +202,7 @@ describe('libraries/streams/app', () => {
     const build = (name: string, options: object) => () =>
       app('shop', (t) => t.each(name, names, options, nothing))
     assert.throws(build('a b', {}), /invalid name 'a b'/)
-    assert.throws(build('a', { tries: 0 }), /tries of a .* not 0/)
+    assert.throws(build('a', { attempts: 0 }), /attempts of a .* not 0/)
     assert.throws(build('a', { concurrency: 1.5 }), /concurrency of a must be/)
     assert.throws(() => app('shop', nothing), /shop has an empty topology/)
     const twice = () =>

@@ -414,7 +414,6 @@ export function each(inputs: readonly Edge[], spec: EachSpec): Node {
     name: policy.name,
     inputs,
     calls: policy,
-    isStrictWithQuiet: (state ?? timers) !== undefined,
     ...((timers ?? ttlMs) !== undefined && {
       timing: { outputs: timers === undefined ? {} : { results: (eventMs) => eventMs } },
     }),

@@ -12,10 +12,6 @@ export interface RetryOptions {
    * one, such a record stops the application.
    */
   readonly deadLetter?: string | undefined
-  /** An older name for `attempts`. */
-  readonly tries?: number | undefined
-  /** An older name for `deadLetter`. */
-  readonly dead?: string | undefined
 }
 
 export interface MapAsyncOptions extends RetryOptions {
@@ -35,10 +31,8 @@ const CONCURRENCY = 16
 const AHEAD_PER_CALL = 4
 
 export function policyOf(name: string, options: MapAsyncOptions, batch = 1): CallPolicy {
-  const { concurrency = CONCURRENCY, timeout } = options
-  const attempts = options.attempts ?? options.tries ?? 1
-  const counts = { [options.attempts === undefined ? 'tries' : 'attempts']: attempts }
-  for (const [what, count] of Object.entries({ ...counts, concurrency, batch })) {
+  const { attempts = 1, concurrency = CONCURRENCY, timeout } = options
+  for (const [what, count] of Object.entries({ attempts, concurrency, batch })) {
     if (Number.isSafeInteger(count) && count > 0) continue
     throw new UserError(`${what} of ${name} must be a positive integer, not ${count}`)
   }
@@ -52,8 +46,7 @@ export function policyOf(name: string, options: MapAsyncOptions, batch = 1): Cal
   }
 }
 
-export function deadLetterOf(options: RetryOptions): string | undefined {
-  const topic = options.deadLetter ?? options.dead
-  if (topic !== undefined) checkTopicName(topic)
-  return topic
+export function deadLetterOf({ deadLetter }: RetryOptions): string | undefined {
+  if (deadLetter !== undefined) checkTopicName(deadLetter)
+  return deadLetter
 }

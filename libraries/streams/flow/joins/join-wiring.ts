@@ -1,6 +1,7 @@
 /** Adds the operators that consist of several nodes to a topology: joins and grouped tables. */
 
 import { UserError } from '../../../../base/errors.ts'
+import { checkOptionNames } from '../../../../base/option-names.ts'
 import type { Codec } from '../../../client/topics/codec.ts'
 import type { Topic } from '../../../client/topics/topic.ts'
 import type { Edge, Node } from '../../graph/graph.ts'
@@ -90,6 +91,7 @@ export function streamJoins(wiring: Wiring, left: Edge) {
         throw new UserError(`${name} joins by key, but one of its input topics has no key codec`)
       }
       wiring.claim(name)
+      checkOptionNames(`the codecs argument of ${name}`, codecs, { left: true, right: true })
       const bounds = joinBoundsOf(window)
       const bufferOf = (side: Side, { value = wiring.json }: Edge): Store => {
         const store = wiring.store(`${name}-${side}`, key, codecs[side] ?? value)

@@ -94,7 +94,7 @@ describe('stream-stream joins', () => {
   it('forget a record that fails, and still match its partner later', async () => {
     const picky = app('picky', (t) => {
       const window = { after: 10, grace: 0 }
-      const rights = t.stream(right, { dead: 'dead' })
+      const rights = t.stream(right, { deadLetter: 'dead' })
       const pairs = t.stream(left).join('pairs', rights, window, (a, b) => {
         if (b === 'bad') throw new Error('bad')
         return a + b

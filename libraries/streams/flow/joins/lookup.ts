@@ -39,7 +39,6 @@ export function lookup(input: Edge, table: Node, { by, wait, isLeft, join }: Loo
     name: table.name!,
     inputs: [input],
     reads: isGlobal(table) ? [] : [table],
-    isStrictWithQuiet: !isGlobal(table),
     open(task, out) {
       const forward = out('results')
       return (key, value, timestampMs) => {

@@ -170,21 +170,20 @@ class Join implements Keeper {
   }
 
   add(own: Half, key: unknown, value: unknown, timestampMs: number): void {
-    const { hasKafkaTime } = this.#task
     const { buffer } = own
     const other = this.#otherOf(own).buffer
     const keyText = keyTextOf(buffer.store.key, key)
     const prefix = indexPrefix(keyText)
-    const eventMs = hasKafkaTime ? timestampMs : this.#task.eventMs()
+    const eventMs = this.#task.eventMs()
     // A record whose window has closed may have been reported as unmatched, so it matches no more.
-    const openMs = hasKafkaTime ? 0 : other.clock.closedAt(eventMs)
+    const openMs = other.clock.closedAt(eventMs)
     const earliestMs = timestampMs - buffer.backMs
-    if (hasKafkaTime || this.#hasUnreported(other, prefix, earliestMs, openMs)) {
+    if (this.#hasUnreported(other, prefix, earliestMs, openMs)) {
       do this.pass(eventMs)
       while (this.#nextToClose() !== undefined)
     }
     buffer.clock.onRecord(timestampMs)
-    const fromMs = Math.max(earliestMs, hasKafkaTime ? other.retainedFromMs : openMs)
+    const fromMs = Math.max(earliestMs, openMs)
     const partners = other.between(prefix, fromMs, timestampMs + buffer.aheadMs)
     const hasMissed =
       earliestMs < openMs &&
@@ -192,7 +191,7 @@ class Join implements Keeper {
         .length > 0
     const isLate = hasMissed || timestampMs < buffer.clock.closedAt(eventMs)
     // The buffers tell which records have matched, so they cannot hold a late one that has not.
-    const isKept = hasKafkaTime || !isLate || partners.length > 0
+    const isKept = !isLate || partners.length > 0
     const address = isKept ? buffer.put(prefix, keyText, value, timestampMs) : undefined
     for (const indexKey of partners) {
       const partnerMs = timeAt(indexKey, prefix.length)

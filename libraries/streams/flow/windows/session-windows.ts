@@ -6,7 +6,6 @@
 import type { Edge, Node, Outputs, TaskContext } from '../../graph/graph.ts'
 import { CLOCK_KEY, indexPrefix, TIME_BYTES, timeAt, timeText } from '../../state/layout.ts'
 import { KeyIndex } from '../../stores/key-index.ts'
-import { mergeableSessions } from '../../stores/session-keys.ts'
 import type { Store } from '../../stores/store.ts'
 import type { CacheEntry, Fold } from '../../stores/store-cache.ts'
 import { type OnLate, WindowedState, windowedNode } from './windowed-state.ts'
@@ -25,15 +24,12 @@ interface Session {
 
 class Sessions extends WindowedState<SessionFold> {
   readonly #gapMs: number
-  /** Whether a record extends a closed session, as in Kafka Streams. */
-  readonly #reopens: boolean
   /** The sessions that a record can still change, by key and then by time. */
   readonly #index: KeyIndex
 
   constructor(task: TaskContext, store: Store, gapMs: number, fold: SessionFold, out: Outputs) {
     super(task, store, fold, out)
     this.#gapMs = gapMs
-    this.#reopens = task.hasKafkaTime
     this.#index = new KeyIndex(task.undo, task.load(store).index!)
   }
 
@@ -72,14 +68,10 @@ class Sessions extends WindowedState<SessionFold> {
 
   override onCommitted(): void {
     super.onCommitted()
-    const { reachMs } = this.store
-    const farMs = this.clock.closedMs - reachMs
-    const expiredMs = this.#expiredMs(this.clock.nowMs)
-    this.#index.sweep((keys) => mergeableSessions(keys, { farMs, reachMs, expiredMs }))
-  }
-
-  #expiredMs(eventMs: number): number {
-    return Math.min(eventMs - this.store.retentionMs!, this.clock.closedAt(eventMs))
+    const { closedMs } = this.clock
+    this.#index.sweep(function* (keys) {
+      for (const key of keys) if (timeAt(key, key.length - 2 * TIME_BYTES) >= closedMs) yield key
+    })
   }
 
   /** Returns the sessions of a key within the gap of a timestamp, in time order. */
@@ -88,7 +80,7 @@ class Sessions extends WindowedState<SessionFold> {
     const near: Session[] = []
     // A closed session has its final result, so a record near it begins another one.
     // Mutation test: streams-reopen-session
-    const firstMs = this.#reopens ? this.#expiredMs(this.clock.nowMs) : this.closedMs
+    const firstMs = this.closedMs
     for (let fromMs = Math.max(timestampMs - this.#gapMs, firstMs); ; ) {
       const [indexKey] = this.#index.keys.between(prefix + timeText(fromMs), prefix + CLOCK_KEY, 1)
       if (indexKey === undefined) return near

@@ -74,12 +74,9 @@ export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
   ): void
 
   add(key: unknown, value: unknown, timestampMs: number, onLate: OnLate): void {
-    const { hasKafkaTime } = this.#task
     this.clock.onRecord(timestampMs)
-    if (hasKafkaTime) this.clock.advance(timestampMs)
-    this.closedMs = this.clock.closedAt(hasKafkaTime ? -1 : this.#task.eventMs())
+    this.closedMs = this.clock.closedAt(this.#task.eventMs())
     this.aggregate(key, value, timestampMs, onLate)
-    if (hasKafkaTime) this.clock.emitClosed(this.#emit)
   }
 
   dueMs(byMs: number): number {

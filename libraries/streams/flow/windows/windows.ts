@@ -1,9 +1,9 @@
 /** Window definitions: tumbling, hopping, sliding and session windows, and join windows. */
 import { UserError } from '../../../../base/errors.ts'
+import { checkOptionNames, type OptionNames } from '../../../../base/option-names.ts'
 import { type Duration, durationMs } from '../../../client/options/duration.ts'
 import type { Store } from '../../stores/store.ts'
 import { Calendar, type CalendarUnit } from '../../time/calendar.ts'
-import { noteOptions } from '../../unknown-options.ts'
 
 /** Fixed-size windows, tumbling or hopping. Each starts at a multiple of `advanceMs`. */
 export interface TimeWindows {
@@ -60,10 +60,11 @@ export interface Grace {
 }
 
 const RETENTION_MS = 86_400_000
-const GRACE_OPTIONS = { grace: true, retention: true }
+const GRACE_OPTIONS: OptionNames<Grace> = { grace: true, retention: true }
 
 /** Defines fixed-size windows that do not overlap. For example, '1m' aggregates by the minute. */
 export function tumbling(size: Duration, options: Grace): TimeWindows {
+  checkOptionNames('tumbling()', options, GRACE_OPTIONS)
   return hopping(size, { ...options, every: size })
 }
 
@@ -73,7 +74,7 @@ export function hopping(
   options: Grace & { readonly every: Duration },
 ): TimeWindows {
   const sizeMs = wholeMs('the window size', size, 1)
-  noteOptions('a window', options, { ...GRACE_OPTIONS, every: true })
+  checkOptionNames('hopping()', options, { ...GRACE_OPTIONS, every: true })
   const advanceMs = wholeMs('every', options.every, 1)
   if (advanceMs > sizeMs) {
     throw new UserError(`every (${options.every}) must not exceed the window size (${size})`)
@@ -89,6 +90,7 @@ export function calendar(
   unit: CalendarUnit,
   options: Grace & { readonly timeZone: string },
 ): TimeWindows {
+  checkOptionNames('calendar()', options, { ...GRACE_OPTIONS, timeZone: true })
   const { timeZone, ...rest } = options
   const periods = new Calendar(unit, timeZone)
   return { ...tumbling(periods.longestMs, rest), calendar: periods }
@@ -99,7 +101,7 @@ export function calendar(
  * `size` apart. They answer questions such as "were there four in any five minutes?".
  */
 export function sliding(size: Duration, options: Grace): SlidingWindows {
-  noteOptions('a window', options, GRACE_OPTIONS)
+  checkOptionNames('sliding()', options, GRACE_OPTIONS)
   const sizeMs = wholeMs('the window size', size, 1)
   const graceMs = wholeMs('grace', options.grace, 0)
   return { kind: 'sliding', sizeMs, graceMs, retentionMs: kept(options, sizeMs + graceMs) }
@@ -107,7 +109,7 @@ export function sliding(size: Duration, options: Grace): SlidingWindows {
 
 /** Defines session windows, which end when a key has had no records for `gap`. */
 export function session(gap: Duration, options: Grace): SessionWindows {
-  noteOptions('a window', options, GRACE_OPTIONS)
+  checkOptionNames('session()', options, GRACE_OPTIONS)
   const gapMs = wholeMs('the session gap', gap, 1)
   const graceMs = wholeMs('grace', options.grace, 0)
   return { kind: 'session', gapMs, graceMs, retentionMs: kept(options, gapMs + graceMs) }
@@ -157,7 +159,7 @@ export interface JoinWindow {
 export type JoinBounds = Readonly<Record<'beforeMs' | 'afterMs' | 'graceMs', number>>
 
 export function joinBoundsOf(window: JoinWindow): JoinBounds {
-  noteOptions('a join window', window, { before: true, after: true, grace: true })
+  checkOptionNames('a join window', window, { before: true, after: true, grace: true })
   const { before, after, grace } = window
   if (before === undefined && after === undefined) {
     throw new UserError("a join window needs before or after, as in { after: '10m', grace: '1m' }")
