@@ -4,6 +4,9 @@
  * (slab) is reused.
  */
 
+/** A socket reports only the end of a write, so a connection writes at most this much at a time. */
+export const WRITE_STEP_BYTES = 1024 * 1024
+
 export interface ConnectionHandler {
   /** A hint for the size of an accepted connection's next read, which is taken after each read. */
   readonly readBytesMax?: number
@@ -28,7 +31,10 @@ export interface Connection {
    * modified while `queuedBytes` includes them.
    */
   write(buffers: readonly Uint8Array[]): void
-  /** Returns the number of bytes that are queued but not yet passed to the kernel. */
+  /**
+   * Returns the number of bytes that are queued but not yet passed to the kernel. It falls in steps
+   * of up to `WRITE_STEP_BYTES`.
+   */
   queuedBytes(): number
   /** Stops reading, to apply backpressure. Bytes in flight may still be delivered. Idempotent. */
   pause(): void

@@ -4,7 +4,14 @@ import net from 'node:net'
 import { hostPort, listenError } from '../address.ts'
 import { assert } from '../assert.ts'
 import { isError } from '../errors.ts'
-import type { Connection, ConnectionHandler, Listener, ListenOptions, Network } from '../network.ts'
+import {
+  type Connection,
+  type ConnectionHandler,
+  type Listener,
+  type ListenOptions,
+  type Network,
+  WRITE_STEP_BYTES,
+} from '../network.ts'
 import { realNames } from './names.ts'
 import { type OnBytes, onReadInto, type ReceiveMode, receiveFrom } from './receive.ts'
 import { certificateOf, peerAddress, TlsClient, type TlsListeners } from './tls.ts'
@@ -21,6 +28,10 @@ class RealConnection implements Connection {
   wasPending = false
   readonly #socket: net.Socket
   #error: Error | undefined
+  /** The bytes that wait until the socket has finished its current step. */
+  readonly #held: Uint8Array[] = []
+  #heldBytes = 0
+  #isEnding = false
 
   constructor(socket: net.Socket, peer: { address: string; port: number }) {
     this.#socket = socket
@@ -36,24 +47,55 @@ class RealConnection implements Connection {
 
   /** Starts delivering events to `handler`. */
   attach(handler: ConnectionHandler): void {
-    this.#socket.on('drain', () => handler.onDrain())
+    this.#socket.on('drain', () => {
+      const hadHeld = this.#heldBytes > 0
+      this.#passOn()
+      if (!hadHeld || !this.#socket.writableNeedDrain) handler.onDrain()
+    })
+    // The socket ends after its peer has, and sends only what it was given by then.
+    this.#socket.on('end', () => this.#passOn(Number.POSITIVE_INFINITY))
     this.#socket.on('close', () => handler.onClose(this.#error))
   }
 
   write(buffers: readonly Uint8Array[]): void {
     const socket = this.#socket
-    if (socket.destroyed || socket.writableEnded) return
-    if (buffers.length === 1) {
-      socket.write(buffers[0]!)
-      return
+    if (socket.destroyed || socket.writableEnded || this.#isEnding) return
+    for (const buffer of buffers) {
+      this.#held.push(buffer)
+      this.#heldBytes += buffer.length
     }
-    socket.cork()
-    for (const buffer of buffers) socket.write(buffer)
-    socket.uncork()
+    this.#passOn()
+  }
+
+  /** Writes steps until the socket is left with a whole one, after which it emits 'drain'. */
+  #passOn(stepBytes = WRITE_STEP_BYTES): void {
+    const socket = this.#socket
+    const held = this.#held
+    let next = 0
+    while (next < held.length && socket.writable && socket.writableLength < stepBytes) {
+      const isBatch = held.length - next > 1
+      if (isBatch) socket.cork()
+      for (let room = stepBytes - socket.writableLength; room > 0 && next < held.length; ) {
+        let buffer = held[next]!
+        if (buffer.length > room) {
+          held[next] = buffer.subarray(room)
+          buffer = buffer.subarray(0, room)
+        } else next++
+        room -= buffer.length
+        this.#heldBytes -= buffer.length
+        socket.write(buffer)
+      }
+      if (isBatch) socket.uncork()
+    }
+    if (next < held.length) held.splice(0, next)
+    else {
+      held.length = 0
+      if (this.#isEnding) socket.end()
+    }
   }
 
   queuedBytes(): number {
-    return this.#socket.destroyed ? 0 : this.#socket.writableLength
+    return this.#socket.destroyed ? 0 : this.#socket.writableLength + this.#heldBytes
   }
 
   pause(): void {
@@ -65,7 +107,8 @@ class RealConnection implements Connection {
   }
 
   end(): void {
-    this.#socket.end()
+    this.#isEnding = true
+    this.#passOn()
   }
 
   destroy(error?: Error): void {

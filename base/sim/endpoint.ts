@@ -3,7 +3,7 @@
  * Sent data arrives in order even if this end closes, unless its machine loses power.
  */
 
-import type { Connection, ConnectionHandler } from '../network.ts'
+import { type Connection, type ConnectionHandler, WRITE_STEP_BYTES } from '../network.ts'
 import type { Links } from './machine.ts'
 import { type Machine, type ProcessEnd, type SimProcess, Wire } from './machine.ts'
 import type { Scheduler } from './scheduler.ts'
@@ -38,6 +38,8 @@ export class Endpoint implements Connection {
   /** Data that has been written but not sent yet. */
   #queue: Uint8Array[] = []
   #queuedBytes = 0
+  /** The sent part of the current step. Like a real socket, this one reports only whole steps. */
+  #sentOfStep = 0
   #windowUsed = 0
   #received: Uint8Array[] = []
   #isStarted = false
@@ -105,7 +107,7 @@ export class Endpoint implements Connection {
   }
 
   queuedBytes(): number {
-    return this.#queuedBytes
+    return this.#queuedBytes === 0 ? 0 : this.#queuedBytes + this.#sentOfStep
   }
 
   pause(): void {
@@ -181,6 +183,7 @@ export class Endpoint implements Connection {
       else this.#queue[0] = first.subarray(part.length)
     }
     this.#queuedBytes -= length
+    this.#sentOfStep = this.#queuedBytes === 0 ? 0 : (this.#sentOfStep + length) % WRITE_STEP_BYTES
     return segment
   }
 

@@ -1,7 +1,13 @@
 /** Contract tests for every `Network` implementation. */
 import assert from 'node:assert/strict'
 import { UserError } from '../errors.ts'
-import type { Connection, ConnectionHandler, Listener, Network } from '../network.ts'
+import {
+  type Connection,
+  type ConnectionHandler,
+  type Listener,
+  type Network,
+  WRITE_STEP_BYTES,
+} from '../network.ts'
 import { SimRandom } from '../sim/random.ts'
 import type { Driver } from './driver.ts'
 
@@ -156,6 +162,20 @@ function bytesTests(deps: () => NetworkUnderTest, pair: MakePair): void {
     assert.equal(client.connection?.queuedBytes(), 0)
   })
 
+  it('reports the progress of a large write in steps, and sends all of it before the end', async () => {
+    const { client, server } = await pair()
+    const sent = [20_000_000, 3, 4_000_000, 70_000].map((size) => Buffer.alloc(size, `${size}`))
+    const seen = new Set<number>()
+    server.onChunk = () => seen.add(client.connection!.queuedBytes())
+    client.connection?.write(sent.slice(0, 3))
+    client.connection?.write(sent.slice(3))
+    client.connection?.end()
+    await deps().until(() => server.closes === 1)
+    assert.ok(server.received.equals(Buffer.concat(sent)))
+    const steps = Math.ceil(server.receivedBytes / WRITE_STEP_BYTES)
+    assert.ok(seen.size >= 4 && seen.size <= 2 * steps, `${seen.size} values`)
+  })
+
   it('can pause while it receives', async () => {
     const { client, server } = await pair()
     const total = 2_000_000
@@ -184,6 +204,14 @@ function endTests(deps: () => NetworkUnderTest, pair: MakePair): void {
     assert.equal(client.error, undefined)
     server.connection?.write([Buffer.from('too late')])
     assert.equal(server.connection?.queuedBytes(), 0)
+  })
+
+  it('sends the rest of a large write to a peer that has ended', async () => {
+    const { client, server } = await pair()
+    server.connection?.write([Buffer.alloc(20_000_000)])
+    client.connection?.end()
+    await deps().until(() => client.closes === 1)
+    assert.equal(client.receivedBytes, 20_000_000)
   })
 
   it('ends when the other end is destroyed, once', async () => {

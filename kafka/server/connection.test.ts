@@ -484,6 +484,23 @@ describe('kafka/server/connection', () => {
       assert.equal(fixture.closedBy('stalled'), 1)
     })
 
+    it('keeps a slow reader while others wait for memory, and while its backlog grows', () => {
+      fixture.server.memory.wait({
+        onMemory() {
+          fixture.server.memory.wait(this)
+        },
+      })
+      client.connection.isReading = false
+      client.send(ask.api, 0, { name: 'now' })
+      for (let i = 0; i < 5; i++) {
+        client.send(ask.api, 0, { name: 'now' })
+        fixture.clock.advance(40_000)
+        client.connection.take(1)
+        client.send(ask.api, 0, { name: 'now' })
+      }
+      assert.equal(client.connection.isDestroyed, false)
+    })
+
     it('keeps response buffers until they have been sent', () => {
       client.connection.isReading = false
       const { memory } = fixture.server

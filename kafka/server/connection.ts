@@ -35,11 +35,6 @@ import { ResponseQueue } from './response-queue.ts'
 import { API_VERSIONS, FETCH, PRODUCE, Ticket, type TicketOwner } from './ticket.ts'
 import { WaitingRequests } from './waiting-requests.ts'
 
-/**
- * The stall timeout while other connections are waiting for memory. It is short, so that stalled
- * clients release their buffers sooner.
- */
-const STALL_MS_SHORT = 3000
 /** Must be at least the socket's write buffer limit, so that `onDrain` is sure to follow. */
 const CONGESTED_BYTES = 128 * 1024
 /** The assumed expansion of a connection's first request. */
@@ -62,6 +57,7 @@ export class KafkaConnection
   readonly #out: Uint8Array[] = []
   /** When bytes were last received or sent. */
   #activeMs: number
+  #flushedBytes = 0
   #pause: PauseReason | undefined
   #closeReason: CloseReason = 'client'
   #throttle: Timer | undefined
@@ -335,10 +331,11 @@ export class KafkaConnection
   /** Releases the buffers that the socket has flushed. */
   #settle(): void {
     const state = this.#state
-    const before = state.unsentBytes
     state.unsentBytes = state.phase === 'hungUp' ? 0 : this.#socket.queuedBytes()
     this.#responses.settle(state.unsentBytes)
-    if (state.unsentBytes < before) this.#activeMs = this.#deps.clock.monotonicMs()
+    const flushedBytes = this.#responses.writtenBytes - state.unsentBytes
+    if (flushedBytes > this.#flushedBytes) this.#activeMs = this.#deps.clock.monotonicMs()
+    this.#flushedBytes = flushedBytes
     if (!this.isCongested) this.#responses.onWritable()
   }
 
@@ -359,8 +356,7 @@ export class KafkaConnection
     const awaitsNode = this.#pause !== undefined && !isThrottled
     const isExcused = awaitsNode || (isThrottled && !isWaitedFor)
     const isStuck = unsentBytes > 0 || (gatheredBytes > 0 && isAnswered && !isExcused)
-    const stallMs = isWaitedFor ? Math.min(STALL_MS_SHORT, options.stallMs) : options.stallMs
-    if (isStuck && restMs > stallMs) {
+    if (isStuck && restMs > options.stallMs) {
       const message = 'the client stopped reading responses or stalled in the middle of a request'
       this.reject('stalled', message, { unsentBytes, gatheredBytes })
     } else if (restMs > options.idleMs && isAnswered && !awaitsNode) this.close('idle')
