@@ -204,7 +204,7 @@ describe('storage/log/partition-log', () => {
     assert.deepEqual(send(7, 9, 10, 9, 10), [6, 6, 0, 0], 'it is older than the log')
     assert.deepEqual(send(8, 1, 2, 0, 1, 2), [6, 6, 0, 0, 0])
     await bench.scheduler.runFor(61_000)
-    assert.deepEqual(send(9, 5), [0])
+    assert.deepEqual(send(9, 6, 7, 5, 6, 7, 5, 6, 7), [6, 6, 6, 6, 6, 0, 0, 0], 'it has expired')
   })
 
   it('returns the original offsets for a duplicate batch, also after a crash', async () => {

@@ -176,7 +176,7 @@ export class ModelAppends {
     const isLateStart =
       sender.sequence > 0 && this.#bench.model.cached(sender.producerId).length === 0
     let sent = this.#send(records, header)
-    // A new log turns such a batch away once, in case it has overtaken the producer's first.
+    // The log turns such a batch away once, in case it has overtaken an earlier one.
     if (sent === undefined && isLateStart && this.#bench.outcome.error === NOT_LEADER_OR_FOLLOWER) {
       sent = this.#send(records, header)
     }

@@ -80,6 +80,8 @@ type Rules = AppendRules & { isClient: boolean; allowsZstd: boolean }
 /** The logs of a topic share their configuration, and therefore their rules. */
 const sharedRules = new WeakMap<LogConfig, Rules>()
 
+const firstBatches = new WeakMap<LogState['shared'], FirstBatches>()
+
 function rulesOf(config: LogConfig): Rules {
   const rules = sharedRules.get(config) ?? {
     recordFilter: config.recordFilter,
@@ -103,7 +105,6 @@ export class Appender {
   /** See `AppendContext.isAwaited`. */
   #isAwaited = false
   #appendedMs = Number.NEGATIVE_INFINITY
-  #firstBatches: FirstBatches | undefined = undefined
   /** A failed write may have left bytes past the end of the active segment. */
   #isTorn = false
   /** The producer state includes batches that a failed write removed from the log. */
@@ -202,10 +203,11 @@ export class Appender {
   }
 
   #mayHaveOvertaken(batch: ProducerBatch): boolean {
-    const { producers, deps, offsets } = this.#state
+    const { producers, deps, shared, directory } = this.#state
     if (producers.knowsSequence(batch.producerId)) return false
-    this.#firstBatches ??= new FirstBatches()
-    return this.#firstBatches.mustRetry(batch, offsets.end === 0, deps.clock.monotonicMs())
+    const guard = firstBatches.get(shared) ?? new FirstBatches()
+    firstBatches.set(shared, guard)
+    return guard.mustRetry(directory, batch, deps.clock.monotonicMs())
   }
 
   #isMarkerAllowed(marker: Marker, outcome: AppendOutcome): boolean {

@@ -42,6 +42,11 @@ export const KNOWN: readonly Known[] = [
     reason: 'a protocol violation closes the connection',
   },
   {
+    request: /a sequence of nobody \| Produce/,
+    path: /^responses\./,
+    reason: 'an unknown producer retries a batch that may have overtaken an earlier one',
+  },
+  {
     request: /bytes behind a produce \| frame/,
     path: /^$/,
     ours: /^closed$/,

@@ -69,6 +69,7 @@ export async function producing(side: Side): Promise<void> {
       ...rest,
     })
     const unkeyed = batch({ key: null })
+    const unknown = batch({}, { producerId: 77_000 + at[1], producerEpoch: 0, baseSequence: 5 })
     const asked: Record<string, Produce> = {
       well: into('p', batch()),
       'acks of the leader': into('p', batch(), 0, { acks: 1 }),
@@ -94,10 +95,8 @@ export async function producing(side: Side): Promise<void> {
       'too few replicas, acks of the leader': into('p-replicas', batch(), 0, { acks: 1 }),
       'no topics': { acks: -1, ...LIMIT, topicData: [] },
       zstd: into('p', batch({}, { compression: 'zstd' })),
-      'a sequence of nobody': into(
-        'p',
-        batch({}, { producerId: 77_000 + at[1], producerEpoch: 0, baseSequence: 5 }),
-      ),
+      'a sequence of nobody': into('p', unknown),
+      'a sequence of nobody, again': into('p', unknown),
       transactional: into(
         'p',
         batch({}, { producerId: 1, producerEpoch: 0, baseSequence: 0, isTransactional: true }),
