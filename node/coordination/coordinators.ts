@@ -55,7 +55,7 @@ export interface CoordinatorsDeps {
   readonly schemas: Coordinator
   readonly admitState: AdmitState
   readonly heapShortage: HeapShortage
-  readonly lags: Pick<ClusterLags, 'measure'>
+  readonly lags: Pick<ClusterLags, 'measure' | 'logStartOffsets'>
   readonly member: Pick<ClusterMember, 'self' | 'mesh' | 'brokerEpoch' | 'settings' | 'authorizer'>
 }
 
@@ -128,6 +128,7 @@ export class Coordinators {
     this.groups = new GroupCoordinator({
       ...common,
       share: { states: this.shares.calls, measure: (positions) => deps.lags.measure(positions) },
+      logStartOffsets: (wanted) => deps.lags.logStartOffsets(wanted),
       options: groupOptions(settings),
       cluster: this.cluster,
       stateTopic: offsetsTopic,

@@ -175,6 +175,7 @@ describe('chaos-tests/sim: share groups', () => {
   scenario('starts new partitions at 0, and forgets a deleted topic', async (all, member) => {
     const grown = { topics: [{ name: 'jobs', count: 2, assignments: null }], validateOnly: false }
     await all.withClient((one) => one.request(undefined, createPartitions, { ...grown, ...WAIT }))
+    assert.deepEqual((await positionsOf(all))[1], { startOffset: 0, lag: 0 })
     await all.ask(member.join('jobs'))
     await all.cluster.sim.runFor(100)
     assert.deepEqual((await positionsOf(all))[1], { startOffset: 0, lag: 0 })

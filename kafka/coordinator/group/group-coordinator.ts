@@ -111,7 +111,7 @@ import {
 } from './group-reads.ts'
 import { GroupAdmission } from './group-sizes.ts'
 import { Groups } from './groups.ts'
-import { type FetchedGroup, fetchOffsets } from './offset-fetch.ts'
+import { type FetchedGroup, type LogStartOffsets, OffsetFetch } from './offset-fetch.ts'
 import type { PartitionError } from './offset-rules.ts'
 import type { GroupPosition } from './offsets.ts'
 import { clientOf, type GroupOptions } from './options.ts'
@@ -131,6 +131,7 @@ export interface GroupCoordinatorDeps {
   readonly cluster: ClusterView
   readonly stateTopic: CoordinatorTopic
   readonly share: Pick<ShareGroupsDeps, 'states' | 'measure'>
+  readonly logStartOffsets: LogStartOffsets
   /** Verifies or adds a partition with the transaction's coordinator; see TransactionsPort. */
   admit(admission: Admission): Promise<number>
   /** Without these two, the state has no limit. */
@@ -159,6 +160,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   readonly #options: GroupOptions
   readonly #stateTopic: CoordinatorTopic
   readonly #admit: (admission: Admission) => Promise<number>
+  readonly #logStartOffsets: LogStartOffsets
   readonly #runtime: CoordinatorRuntime<Groups, GroupRecord>
   readonly #admission: GroupAdmission
   readonly #consumerApis: ConsumerApis
@@ -169,6 +171,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     this.#options = options
     this.#stateTopic = deps.stateTopic
     this.#admit = deps.admit
+    this.#logStartOffsets = deps.logStartOffsets
     this.lateRequests = new LateRequestGuard(clock)
     const shardOf = (groupId: string) => this.#shardOf(groupId)
     this.#admission = new GroupAdmission(deps.admitState, (groupId) => shardOf(groupId)?.state)
@@ -491,15 +494,16 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     return { topics: [], errorCode: NONE, groups }
   }
 
-  #fetch(
+  async #fetch(
     group: OffsetFetchRequest['groups'][number],
     requireStable: boolean,
-  ): FetchedGroup | Promise<FetchedGroup> {
+  ): Promise<FetchedGroup> {
     const { groupId } = group
     const reject = (errorCode: number): FetchedGroup => ({ groupId, topics: [], errorCode })
     const shard = this.#shardOf(groupId)
     if (shard === undefined) return reject(NOT_COORDINATOR)
-    return shard.read((groups) => {
+    let fetch: OffsetFetch | undefined
+    const fetched = await shard.read((groups) => {
       const error = groups.checkOffsetFetch(groupId, group.memberId, group.memberEpoch)
       if (error !== NONE) return reject(error)
       // A consumer that found no offset in a restored topic would reset its position.
@@ -508,8 +512,11 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       }
       const isUnstable = (topic: string, partition: number) =>
         requireStable && groups.pending.has({ group: groupId, topic, partition })
-      return fetchOffsets(group, groups.committed(groupId), groups.cluster, isUnstable)
+      fetch = new OffsetFetch(groups.cluster, isUnstable)
+      return fetch.read(group, groups.committed(groupId))
     }, reject)
+    await fetch?.skipDeletedRecords(this.#logStartOffsets)
+    return fetched
   }
 
   async describeGroups(

@@ -5,9 +5,9 @@ import { GROUP_ID_NOT_FOUND, NONE } from '../../../base/wire/errors.ts'
 import type { DescribeGroupsResponse } from '../../../base/wire/messages/15-describe-groups.ts'
 import { type ListGroupsResponse, listGroups } from '../../../base/wire/messages/16-list-groups.ts'
 import { EMPTY_BYTES } from '../../../base/wire/reader.ts'
+import type { GroupPositions } from './added-partitions.ts'
 import type { Group, GroupDetails } from './group.ts'
 import type { Groups } from './groups.ts'
-import type { GroupOffsets } from './offsets.ts'
 import type { RebalanceEntry } from './rebalance-history.ts'
 
 export type { RebalanceEntry }
@@ -116,7 +116,7 @@ export interface GroupStats {
   readonly waitingJoins: number
   /** How long the group has been rebalancing, or undefined if it is not. */
   readonly rebalancingMs: number | undefined
-  readonly offsets: GroupOffsets
+  readonly offsets: GroupPositions
   /** Counts the partitions that are assigned to members. */
   countAssigned(): number
 }

@@ -30,6 +30,8 @@ import {
   UNCHANGED,
 } from '../decision.ts'
 import { type ShardPort, type StateMachine, sweepEvery } from '../shard.ts'
+import { ScheduledTask } from '../timers.ts'
+import { type GroupPositions, withAddedPartitions } from './added-partitions.ts'
 import { ClassicStore } from './classic-store.ts'
 import type { ClusterChange, ClusterView } from './cluster-view.ts'
 import { ConsumerStore } from './consumer/consumer-store.ts'
@@ -44,7 +46,7 @@ import type {
 import { type AdmitBytes, EMPTY_GROUP_BYTES } from './group-sizes.ts'
 import type { JoinReply } from './join.ts'
 import { OffsetRules, type PartitionError } from './offset-rules.ts'
-import { type GroupOffsets, type GroupPosition, hasStaleTopicId, Offsets } from './offsets.ts'
+import { type GroupPosition, hasStaleTopicId, Offsets } from './offsets.ts'
 import type { Client, GroupDeps } from './options.ts'
 import { PendingOffsets } from './pending-offsets.ts'
 import { joinError } from './rebalance.ts'
@@ -166,6 +168,7 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
     for (const groupId of this.offsets.groupIds()) this.#ensureGroup(groupId)
     for (const { group } of this.pending.all()) this.#ensureGroup(group)
     sweepEvery(this.#port, this.#deps.options.offsetsRetentionCheckMs, () => this.#expireAll())
+    this.#port.timers.set(new ScheduledTask(() => this.#port.sweep(this.#completeAll())), 0)
   }
 
   deactivate(error: number): void {
@@ -228,7 +231,7 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
   positions(): GroupPosition[] {
     const positions: GroupPosition[] = []
     for (const groupId of this.offsets.groupIds()) {
-      for (const [topic, partitions] of this.offsets.of(groupId)) {
+      for (const [topic, partitions] of this.committed(groupId)) {
         const topicId = this.cluster.topic(topic)?.id
         for (const [partition, committed] of partitions) {
           if (topicId === undefined || hasStaleTopicId(committed, topicId)) continue
@@ -286,8 +289,9 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
   }
 
   /** Returns an empty map for an unknown group. */
-  committed(groupId: string): GroupOffsets {
-    return this.offsets.of(groupId)
+  committed(groupId: string): GroupPositions {
+    const hasMembers = (this.get(groupId)?.members.size ?? 0) > 0
+    return withAddedPartitions(this.offsets.of(groupId), this.cluster, hasMembers)
   }
 
   /** Responds with one error code for all partitions, or the errors of each topic's partitions. */
@@ -322,6 +326,13 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
 
   *#expireAll(): Generator<GroupRecord[]> {
     for (const group of this.all()) yield this.#expire(group)
+    // The log may have rejected these records at the start of the term.
+    yield* this.#completeAll()
+  }
+
+  /** Yields records that add the fields which the stored records lack. */
+  *#completeAll(): Generator<GroupRecord[]> {
+    for (const groupId of this.offsets.groupIds()) yield this.#offsetRules.addFirstCounts(groupId)
   }
 
   /** Returns tombstones for expired offsets, and for an empty group that has no offsets left. */

@@ -10,7 +10,8 @@ import type {
   OffsetFetchResponse,
 } from '../../../base/wire/messages/09-offset-fetch.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
-import { type CommittedOffset, type GroupOffsets, hasStaleTopicId } from './offsets.ts'
+import type { GroupPositions, Position } from './added-partitions.ts'
+import { hasStaleTopicId } from './offsets.ts'
 
 export type FetchedGroup = NonNullable<OffsetFetchResponse['groups']>[number]
 type FetchedTopic = FetchedGroup['topics'][number]
@@ -22,58 +23,78 @@ export interface TopicLookup {
   topic(name: string): { readonly id: string } | undefined
 }
 
-/** Returns a group's offsets. If `topics` is null, returns all of them. */
-export function fetchOffsets(
-  wanted: Pick<WantedGroup, 'groupId' | 'topics'>,
-  offsets: GroupOffsets,
-  lookup: TopicLookup,
-  isUnstable: (topic: string, partition: number) => boolean = () => false,
-): FetchedGroup {
-  const { groupId, topics } = wanted
-  if (topics === null) return { groupId, topics: all(offsets, lookup, isUnstable), errorCode: NONE }
-  return {
-    groupId,
-    topics: topics.map(({ name, topicId, partitionIndexes }) => {
-      const currentId = lookup.topic(name)?.id ?? ZERO_UUID
-      const committed = offsets.get(name)
-      const partitions = partitionIndexes.map((index) => {
-        if (isUnstable(name, index)) return absent(index, UNSTABLE_OFFSET_COMMIT)
-        const found = committed?.get(index)
-        if (found === undefined || hasStaleTopicId(found, currentId)) return absent(index)
-        return present(index, found)
-      })
-      return { name, topicId, partitions }
-    }),
-    errorCode: NONE,
-  }
-}
+/** Returns the log start offset of each partition, or 0 if it is unknown. */
+export type LogStartOffsets = (
+  partitions: readonly { topic: string; partition: number }[],
+) => Promise<readonly number[]>
 
-function all(
-  offsets: GroupOffsets,
-  lookup: TopicLookup,
-  isUnstable: (topic: string, partition: number) => boolean,
-): FetchedTopic[] {
-  const found: FetchedTopic[] = []
-  for (const [name, committed] of offsets) {
-    const topicId = lookup.topic(name)?.id ?? ZERO_UUID
-    const partitions: FetchedPartition[] = []
-    for (const [index, offset] of committed) {
-      if (hasStaleTopicId(offset, topicId)) continue
-      const isStable = !isUnstable(name, index)
-      partitions.push(isStable ? present(index, offset) : absent(index, UNSTABLE_OFFSET_COMMIT))
+/** The response for one group. */
+export class OffsetFetch {
+  readonly #lookup: TopicLookup
+  readonly #isUnstable: (topic: string, partition: number) => boolean
+  readonly #derived: { topic: string; partition: number; result: { committedOffset: number } }[] =
+    []
+
+  constructor(lookup: TopicLookup, isUnstable: (topic: string, partition: number) => boolean) {
+    this.#lookup = lookup
+    this.#isUnstable = isUnstable
+  }
+
+  /** Returns a group's offsets. If `topics` is null, returns all of them. */
+  read({ groupId, topics }: WantedGroup, offsets: GroupPositions): FetchedGroup {
+    if (topics === null) return { groupId, topics: this.#all(offsets), errorCode: NONE }
+    return {
+      groupId,
+      topics: topics.map(({ name, topicId, partitionIndexes }) => {
+        const currentId = this.#lookup.topic(name)?.id ?? ZERO_UUID
+        const committed = offsets.get(name)
+        const partitions = partitionIndexes.map((index) => {
+          const found = committed?.get(index)
+          const isCurrent = found !== undefined && !hasStaleTopicId(found, currentId)
+          return this.#result(name, index, isCurrent ? found : undefined)
+        })
+        return { name, topicId, partitions }
+      }),
+      errorCode: NONE,
     }
-    if (partitions.length > 0) found.push({ name, topicId, partitions })
   }
-  return found
-}
 
-function present(partitionIndex: number, committed: CommittedOffset): FetchedPartition {
-  return {
-    partitionIndex,
-    committedOffset: committed.offset,
-    committedLeaderEpoch: committed.leaderEpoch,
-    metadata: committed.metadata,
-    errorCode: NONE,
+  /**
+   * Moves the derived offsets in the response to the log start offsets. A consumer that fetched
+   * below them would apply `auto.offset.reset`, and could skip the records that remain.
+   */
+  async skipDeletedRecords(logStartOffsets: LogStartOffsets): Promise<void> {
+    if (this.#derived.length === 0) return
+    const offsets = await logStartOffsets(this.#derived)
+    for (const [at, { result }] of this.#derived.entries()) result.committedOffset = offsets[at]!
+  }
+
+  #all(offsets: GroupPositions): FetchedTopic[] {
+    const found: FetchedTopic[] = []
+    for (const [name, committed] of offsets) {
+      const topicId = this.#lookup.topic(name)?.id ?? ZERO_UUID
+      const partitions: FetchedPartition[] = []
+      for (const [index, position] of committed) {
+        if (!hasStaleTopicId(position, topicId))
+          partitions.push(this.#result(name, index, position))
+      }
+      if (partitions.length > 0) found.push({ name, topicId, partitions })
+    }
+    return found
+  }
+
+  #result(topic: string, partition: number, position: Position | undefined): FetchedPartition {
+    if (this.#isUnstable(topic, partition)) return absent(partition, UNSTABLE_OFFSET_COMMIT)
+    if (position === undefined) return absent(partition)
+    const result = {
+      partitionIndex: partition,
+      committedOffset: position.offset,
+      committedLeaderEpoch: position.leaderEpoch,
+      metadata: position.metadata,
+      errorCode: NONE,
+    }
+    if (position.isDerived) this.#derived.push({ topic, partition, result })
+    return result
   }
 }
 

@@ -12,12 +12,13 @@ import {
 import { isReplayGroup } from '../../../base/wire/queue/replay-groups.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import type { Decision } from '../decision.ts'
+import { DELETED_OFFSET, isDeleted } from './added-partitions.ts'
 import type { CommitTopic, Group } from './group.ts'
 import type { AdmitBytes } from './group-sizes.ts'
-import { type Offsets, offsetTombstone } from './offsets.ts'
+import { type CommittedOffset, hasStaleTopicId, type Offsets, offsetTombstone } from './offsets.ts'
 import type { GroupDeps } from './options.ts'
 import type { PendingOffsets } from './pending-offsets.ts'
-import type { GroupRecord } from './records.ts'
+import type { GroupRecord, OffsetCommitRecord } from './records.ts'
 
 export interface PartitionError {
   readonly partitionIndex: number
@@ -55,8 +56,11 @@ export class OffsetRules {
     }
     const mayGrow = bytes === 0 || admit?.(bytes) !== false
     const records: GroupRecord[] = []
-    const response = topics.map(({ name, topicId, partitions }) =>
-      partitions.map((partition) => {
+    const response = topics.map(({ name, topicId, partitions }) => {
+      const firstPartitionCount =
+        this.#offsets.firstCountOf(group, name, topicId) ||
+        (this.#deps.cluster.topic(name)?.partitionCount ?? 0)
+      return partitions.map((partition) => {
         const { partitionIndex } = partition
         const metadata = partition.committedMetadata ?? ''
         if (metadata.length > offsetMetadataMax) {
@@ -78,11 +82,12 @@ export class OffsetRules {
             commitTimestamp: nowMs,
             expireTimestamp,
             topicId,
+            firstPartitionCount,
           },
         })
         return { partitionIndex, errorCode: NONE }
-      }),
-    )
+      })
+    })
     return { records, response }
   }
 
@@ -94,18 +99,62 @@ export class OffsetRules {
     const records: GroupRecord[] = []
     const response = topics.map(({ name, partitions }) => {
       const errorCode = group.isSubscribedTo(name) ? GROUP_SUBSCRIBED_TO_TOPIC : NONE
-      return partitions.map((partitionIndex) => {
-        const place = { group: group.groupId, topic: name, partition: partitionIndex }
-        const exists =
-          this.#offsets.get(group.groupId, name, partitionIndex) !== undefined ||
-          this.#pending.has(place)
-        if (errorCode === NONE && exists) {
-          records.push(offsetTombstone(group.groupId, name, partitionIndex))
-        }
-        return { partitionIndex, errorCode }
-      })
+      if (errorCode === NONE) {
+        for (const record of this.#removals(group.groupId, name, partitions)) records.push(record)
+      }
+      return partitions.map((partitionIndex) => ({ partitionIndex, errorCode }))
     })
     return { records, response }
+  }
+
+  /** Returns the records after which the partitions have no offset, not even a derived one. */
+  #removals(group: string, topic: string, partitions: readonly number[]): GroupRecord[] {
+    const { id: topicId = '', partitionCount = 0 } = this.#deps.cluster.topic(topic) ?? {}
+    const firstCount = this.#offsets.firstCountOf(group, topic, topicId)
+    const wasAdded = (partition: number) =>
+      firstCount > 0 && partition >= firstCount && partition < partitionCount
+    const removed = new Set(partitions)
+    const others = [...(this.#offsets.of(group).get(topic) ?? [])].filter(
+      ([at]) => !removed.has(at),
+    )
+    const keepsTopic = others.some(([at, committed]) => !wasAdded(at) || !isDeleted(committed))
+    if (!keepsTopic) for (const [partition] of others) removed.add(partition)
+    return [...removed].flatMap((partition): GroupRecord[] => {
+      const place = { group, topic, partition }
+      const committed = this.#offsets.get(group, topic, partition)
+      const isPending = this.#pending.has(place)
+      if (!keepsTopic || !wasAdded(partition)) {
+        return committed !== undefined || isPending
+          ? [offsetTombstone(group, topic, partition)]
+          : []
+      }
+      if (committed !== undefined && isDeleted(committed) && !isPending) return []
+      const commitTimestampMs = committed?.commitTimestampMs ?? this.#deps.clock.nowMs()
+      const deleted = {
+        offset: DELETED_OFFSET,
+        leaderEpoch: -1,
+        metadata: '',
+        expireTimestampMs: -1,
+      }
+      return [recordOf(place, { ...deleted, commitTimestampMs, topicId }, firstCount)]
+    })
+  }
+
+  /** Writes one offset again, with the present partition count, in each topic that lacks a count. */
+  addFirstCounts(group: string): GroupRecord[] {
+    const records: GroupRecord[] = []
+    for (const [name, partitions] of this.#offsets.of(group)) {
+      const topic = this.#deps.cluster.topic(name)
+      if (topic === undefined || partitions.firstCountOf(topic.id) > 0) continue
+      for (const [partition, committed] of partitions) {
+        const place = { group, topic: name, partition }
+        // The new record would supersede a pending offset.
+        if (hasStaleTopicId(committed, topic.id) || this.#pending.has(place)) continue
+        records.push(recordOf(place, { ...committed, topicId: topic.id }, topic.partitionCount))
+        break
+      }
+    }
+    return records
   }
 
   /** Returns tombstones for all of a group's offsets, including pending ones. */
@@ -176,6 +225,7 @@ export class OffsetRules {
     let isAll = true
     for (const [topic, partitions] of offsets) {
       const isRead = group.isSubscribedTo(topic)
+      const expired: number[] = []
       for (const [partition, committed] of partitions) {
         const { expireTimestampMs } = committed
         const isExpired =
@@ -183,8 +233,10 @@ export class OffsetRules {
             ? nowMs >= expireTimestampMs
             : nowMs - basis(committed) >= options.offsetsRetentionMs
         if (isRead || !isExpired) isAll = false
-        else records.push(offsetTombstone(group.groupId, topic, partition))
+        else expired.push(partition)
       }
+      if (expired.length === 0) continue
+      for (const record of this.#removals(group.groupId, topic, expired)) records.push(record)
     }
     probe.offsetsExpired += records.length
     return { records, isAll }
@@ -196,4 +248,13 @@ export class OffsetRules {
     const topicExists = (name: string) => this.#deps.cluster.topic(name) !== undefined
     return isReplayGroup({ groupId, protocolType, hasOffsetsOf }, topicExists)
   }
+}
+
+function recordOf(
+  place: Pick<OffsetCommitRecord, 'group' | 'topic' | 'partition'>,
+  { commitTimestampMs, expireTimestampMs, ...committed }: CommittedOffset,
+  firstPartitionCount: number,
+): OffsetCommitRecord {
+  const times = { commitTimestamp: commitTimestampMs, expireTimestamp: expireTimestampMs }
+  return { type: 'offset-commit', ...place, value: { ...committed, ...times, firstPartitionCount } }
 }

@@ -10,6 +10,7 @@ import {
   type CommittedOffset,
   type CommittedTopic,
   ROW_BYTES,
+  type StoredTopicOffsets,
   TOPIC_BYTES,
   TopicOffsets,
 } from './topic-offsets.ts'
@@ -22,7 +23,7 @@ export interface GroupPosition extends Pick<CommittedOffset, 'offset' | 'metadat
   readonly partition: number
 }
 
-export type GroupOffsets = ReadonlyMap<string, Omit<TopicOffsets, 'set' | 'delete'>>
+export type GroupOffsets = ReadonlyMap<string, StoredTopicOffsets>
 
 const NO_OFFSETS: GroupOffsets = new Map()
 /** The heap size of a map entry and its key, apart from the characters. */
@@ -70,6 +71,10 @@ export class Offsets {
     return this.#find(group, topic)?.get(partition)
   }
 
+  firstCountOf(group: string, topic: string, topicId: string): number {
+    return this.#find(group, topic)?.firstCountOf(topicId) ?? 0
+  }
+
   /** Returns the memory that a commit in one partition would add. */
   growthOf(group: string, topic: string, partition: number, metadata: string): number {
     const old = this.get(group, topic, partition)
@@ -98,6 +103,9 @@ export class Offsets {
         expireTimestampMs: value.expireTimestamp,
         topicId: value.topicId,
       })
+      if (value.firstPartitionCount > 0) {
+        offsets.noteFirstCount(value.topicId, value.firstPartitionCount, value.commitTimestamp)
+      }
     }
     this.#size += offsets.size
     this.#sizeBytes += offsets.sizeBytes

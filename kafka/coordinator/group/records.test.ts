@@ -108,7 +108,7 @@ describe('records of __consumer_offsets', () => {
     assert.ok(same >= 2, `${same} comparisons`)
   })
 
-  it('keep an expiry of their own in version 1', () => {
+  it('keep an expiry of their own beside the first partition count', () => {
     const record = {
       type: 'offset-commit' as const,
       group: 'g',
@@ -120,12 +120,13 @@ describe('records of __consumer_offsets', () => {
         metadata: 'm',
         commitTimestamp: 1000,
         expireTimestamp: 5000,
+        firstPartitionCount: 4,
         topicId: 'AAAAAAAAAAAAAAAAAAAAAA',
       },
     }
     const { key, value } = groupRecords.encode(record)
-    assert.equal(value!.readInt16BE(0), 1)
-    assert.deepEqual(groupRecords.decode(key, value), record)
+    const stored = { ...record.value, taggedExpireTimestamp: 5000 }
+    assert.deepEqual(groupRecords.decode(key, value), { ...record, value: stored })
   })
 
   it('of other types and later versions are skipped', () => {

@@ -32,6 +32,10 @@ const LEGACY_OFFSET_COMMIT_TYPE = 0
 const OFFSET_COMMIT_TYPE = 1
 const GROUP_METADATA_TYPE = 2
 
+/** Tags of Odradek's own fields. They are high to avoid collisions with Kafka's tags. */
+const FIRST_COUNT_TAG = 10_000
+const EXPIRY_TAG = 10_001
+
 export const offsetCommitKey = struct({ group: string(), topic: string(), partition: int32() })
 
 export const offsetCommitValue = struct({
@@ -41,6 +45,16 @@ export const offsetCommitValue = struct({
   commitTimestamp: int64({ saturates: true }),
   expireTimestamp: int64({ since: 1, until: 1, default: -1, ignorable: true, saturates: true }),
   topicId: uuid({ since: 4, tag: 0, default: ZERO_UUID, ignorable: true }),
+  /** The topic's partition count at the group's first commit, or 0; see added-partitions.ts. */
+  firstPartitionCount: int32({ since: 4, tag: FIRST_COUNT_TAG, ignorable: true }),
+  /** Kafka stores an expiry time in version 1, which has no tagged fields. */
+  taggedExpireTimestamp: int64({
+    since: 4,
+    tag: EXPIRY_TAG,
+    default: -1,
+    ignorable: true,
+    saturates: true,
+  }),
 })
 
 export const groupMetadataKey = struct({ group: string() })
@@ -63,7 +77,7 @@ export const groupMetadataValue = struct({
   }),
 })
 
-export type OffsetCommitValue = Infer<typeof offsetCommitValue>
+export type OffsetCommitValue = Omit<Infer<typeof offsetCommitValue>, 'taggedExpireTimestamp'>
 export type GroupMetadataValue = Infer<typeof groupMetadataValue>
 
 export interface OffsetCommitRecord {
@@ -94,11 +108,7 @@ export function kindOfRecord({ type }: GroupRecord): 'classic' | 'consumer' | 's
   return type.startsWith('share-') ? 'share' : 'classic'
 }
 
-/**
- * The value versions that Kafka 4.3 writes. An offset with an expiry time, which only OffsetCommit
- * v2 to v4 can set, needs version 1.
- */
-const OFFSET_COMMIT_WITH_EXPIRY_VERSION = 1
+/** The value version that Kafka 4.3 writes. */
 const GROUP_METADATA_VERSION = 3
 
 const valuesUpTo4 = { prefix: 'version', versions: [0, 4], flexibleSince: 4 } as const
@@ -131,8 +141,8 @@ function encodeOffsetCommit(record: OffsetCommitRecord): RecordBytes {
   const key = offsetCommitKeys.encode(record)
   const { value } = record
   if (value === null) return { key, value: null }
-  const version = value.expireTimestamp === -1 ? undefined : OFFSET_COMMIT_WITH_EXPIRY_VERSION
-  return { key, value: offsetCommitValues.encode(value, version) }
+  const taggedExpireTimestamp = value.expireTimestamp
+  return { key, value: offsetCommitValues.encode({ ...value, taggedExpireTimestamp }) }
 }
 
 function encodeGroupMetadata(record: GroupMetadataRecord): RecordBytes {
@@ -146,7 +156,9 @@ function decodeOffsetCommit(key: Buffer, value: Buffer | null): OffsetCommitReco
   const { group, topic, partition } = offsetCommitKeys.decode(key)
   const decoded = value === null ? null : offsetCommitValues.decodeKnown(value)
   if (decoded === undefined) return undefined
-  return { type: 'offset-commit', group, topic, partition, value: decoded }
+  const expireTimestamp = decoded?.taggedExpireTimestamp ?? -1
+  const whole = decoded && expireTimestamp !== -1 ? { ...decoded, expireTimestamp } : decoded
+  return { type: 'offset-commit', group, topic, partition, value: whole }
 }
 
 function decodeGroupMetadata(key: Buffer, value: Buffer | null): GroupMetadataRecord | undefined {

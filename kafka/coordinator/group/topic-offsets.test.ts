@@ -25,6 +25,7 @@ describe('stored offsets', () => {
           ...one,
           commitTimestamp: one.commitTimestampMs,
           expireTimestamp: one.expireTimestampMs,
+          firstPartitionCount: 6,
         }
         offsets.replay({ type: 'offset-commit', group, topic, partition, value })
         if (one === null) model.delete(group + topic + partition)

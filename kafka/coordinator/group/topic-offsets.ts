@@ -29,8 +29,10 @@ const ROW_LENGTH = 4
 /** A shorter array is copied in order to grow, because V8 would add spare capacity. */
 const EXACT_LENGTH_MAX = 64 * ROW_LENGTH
 export const ROW_BYTES = ROW_LENGTH * 8
-export const TOPIC_BYTES = 120
+export const TOPIC_BYTES = 136
 const RARE_BYTES = 120
+
+export type StoredTopicOffsets = Omit<TopicOffsets, 'set' | 'delete' | 'noteFirstCount'>
 
 export class TopicOffsets {
   readonly topic: CommittedTopic
@@ -38,6 +40,9 @@ export class TopicOffsets {
   /** Has the partitions with metadata, with their own retention, or with another topic ID. */
   #rare: Map<number, RareFields> | undefined = undefined
   #rareBytes = 0
+  #firstCount = 0
+  /** The ID of the topic that `#firstCount` is about. */
+  #countedId = ''
 
   constructor(topic: CommittedTopic) {
     this.topic = topic
@@ -49,6 +54,32 @@ export class TopicOffsets {
 
   get sizeBytes(): number {
     return TOPIC_BYTES + this.size * ROW_BYTES + this.#rareBytes
+  }
+
+  get lastPartition(): number {
+    return this.#rows.at(-ROW_LENGTH) ?? -1
+  }
+
+  get lastCommitMs(): number {
+    let lastMs = 0
+    for (let at = 3; at < this.#rows.length; at += ROW_LENGTH) {
+      lastMs = Math.max(lastMs, this.#rows[at]!)
+    }
+    return lastMs
+  }
+
+  /** Returns the topic's partition count at the group's first commit, or 0 if that is unknown. */
+  firstCountOf(topicId: string): number {
+    return topicId === this.#countedId ? this.#firstCount : 0
+  }
+
+  /** Records are loaded in any order, so the last commit decides between topics of one name. */
+  noteFirstCount(topicId: string, count: number, commitTimestampMs: number): void {
+    if (topicId === this.#countedId) this.#firstCount = Math.min(this.#firstCount, count)
+    else if (this.#firstCount === 0 || commitTimestampMs >= this.lastCommitMs) {
+      this.#firstCount = count
+      this.#countedId = topicId === this.topic.id ? this.topic.id : topicId
+    }
   }
 
   get(partition: number): CommittedOffset | undefined {

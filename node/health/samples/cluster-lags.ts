@@ -59,6 +59,18 @@ export class ClusterLags {
     return lags
   }
 
+  /** Returns 0 for a partition that no replica has reported on. */
+  async logStartOffsets(
+    partitions: readonly Omit<CommittedPosition, 'offset'>[],
+  ): Promise<number[]> {
+    // The measurement of an offset past the end reads no records.
+    const offset = Number.MAX_SAFE_INTEGER
+    const lags = await this.measure(
+      partitions.map(({ topic, partition }) => ({ topic, partition, offset })),
+    )
+    return lags.map(({ isKnown, startOffset }) => (isKnown ? startOffset : 0))
+  }
+
   /** Asks the leaders for the records after these start offsets that no member has received. */
   async measureWaiting(
     positions: readonly CommittedPosition[],

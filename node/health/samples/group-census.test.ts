@@ -20,6 +20,7 @@ function groupOf(
     metadata: '',
     expireTimestamp: -1,
     topicId: '',
+    firstPartitionCount: 1,
   }
   const offsets = new Offsets()
   offsets.replay({ type: 'offset-commit', group: groupId, topic, partition: 0, value: commit })

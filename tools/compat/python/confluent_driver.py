@@ -148,6 +148,33 @@ def commit_resume():
     expect_equal(take(2), [b'5', b'6'], 'after the reset')
 
 
+def added_partitions(protocol):
+    topic = create(f'added-{protocol}', 2)
+
+    def write(partitions, value):
+        send(producer(), topic, [{'value': value, 'partition': p} for p in partitions for _ in range(25)])
+
+    def poll_until(condition, what):
+        until = time.monotonic() + 30
+        while not condition():
+            expect(time.monotonic() < until, f'{what}: received {len(values)} records')
+            values.extend(m.value() for m in member.consume(100, 0.2) if m.error() is None)
+
+    write([0, 1], b'history')
+    one(admin.alter_consumer_group_offsets([ConsumerGroupTopicPartitions(topic, [TopicPartition(topic, 0, 25)])]))
+    values = []
+    member = consumer(topic, group_protocol=protocol, auto_offset_reset='latest',
+                      topic_metadata_refresh_interval_ms=3000)
+    member.subscribe([topic])
+    poll_until(lambda: len(member.assignment()) == 2, 'the first assignment')
+    one(admin.create_partitions([NewPartitions(topic, 5)]))
+    common.wait_for(lambda: len(admin.list_topics(topic, 10).topics[topic].partitions) == 5, 10, 'partitions')
+    write([0, 2, 3, 4], b'new')
+    poll_until(lambda: len(values) >= 100, 'the records of all partitions')
+    member.close()
+    expect_equal(set(values), {b'new'}, 'values')
+
+
 def admin_topics():
     topic = create('admin', 2, {'retention.ms': '60000'})
     described = one(admin.describe_topics(TopicCollection([topic])))
@@ -313,6 +340,8 @@ else:
         common.group_story(__file__, create('group-848', 12), f'{PREFIX}-848', 'consumer protocol: ', 45)
     check('consumer protocol: pattern, commit, static member', consumer_protocol)
     check('commit, resume, reset', commit_resume)
+    for protocol in ['classic', 'consumer']:
+        check(f'added partitions with latest: {protocol}', lambda: added_partitions(protocol))
     check('admin: topics and configs', admin_topics)
     check('admin: delete records', admin_records)
     check('admin: groups', admin_groups)

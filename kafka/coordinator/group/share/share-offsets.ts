@@ -83,11 +83,16 @@ export class ShareOffsets {
   /** Returns the positions in the `asked` partitions, or else in all that the group has used. */
   async positions(groupId: string, topics: ShareTopics, asked: AskedTopics = null) {
     const { cluster, states, measure } = this.#deps
+    // A partition that was added after the group's last heartbeat will start at its beginning.
+    const countOf = (topicId: string) => {
+      const { initialized = 0, isDeleting = false } = topics.get(topicId) ?? {}
+      return initialized === 0 || isDeleting ? 0 : (cluster.topicById(topicId)?.partitionCount ?? 0)
+    }
     const wanted =
       asked ??
       [...topics]
         .filter(([id, { isDeleting }]) => !isDeleting && cluster.topicById(id) !== undefined)
-        .map(([, one]) => ({ topicName: one.name, partitions: sequence(0, one.initialized) }))
+        .map(([id, one]) => ({ topicName: one.name, partitions: sequence(0, countOf(id)) }))
     const summaries = await Promise.all(
       wanted.flatMap(({ topicName: topic, partitions }) => {
         const topicId = cluster.topic(topic)?.id ?? ZERO_UUID
@@ -95,7 +100,11 @@ export class ShareOffsets {
         return partitions.map(async (partition) => {
           const hasState = !isDeleting && partition >= 0 && partition < initialized
           const summarize = operation(SUMMARIZE, { groupId, topicId, partition })
-          const summary = hasState ? await states.perform(summarize) : emptyResult()
+          const isAdded = partition >= initialized && partition < countOf(topicId)
+          const startOffset = isAdded ? 0 : NO_START_OFFSET
+          const summary = hasState
+            ? await states.perform(summarize)
+            : { ...emptyResult(), startOffset }
           return { ...summary, topic, topicId, partition, offset: summary.startOffset }
         })
       }),

@@ -70,6 +70,7 @@ export class GroupWorld {
     this.logs = []
     this.coordinator = new GroupCoordinator({
       share: { states: { perform: async () => emptyResult() }, measure: async () => [] },
+      logStartOffsets: async (partitions) => partitions.map(() => this.logStartOffset),
       clock: this.clock,
       turn: new Turn(this.clock),
       random: new SimRandom(seed),
@@ -92,6 +93,8 @@ export class GroupWorld {
 
   admitState: AdmitState = () => undefined
   heapShortage: string | undefined
+  /** Applies to all partitions. */
+  logStartOffset = 0
 
   /** Stands in for the transaction coordinator. */
   admit: (admission: Admission) => Promise<number> | number = () => 0
