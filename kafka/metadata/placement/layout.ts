@@ -54,6 +54,8 @@ export class Layout {
   readonly available: readonly number[]
   readonly totals: Counts
   readonly bytes: Float64Array
+  /** The number of replicas and leaders that have been moved. */
+  moveCount = 0
   readonly #positions: ReadonlyMap<number, number>
   readonly #racks: readonly number[]
   readonly #hosts: readonly number[]
@@ -139,6 +141,7 @@ export class Layout {
     this.#change(partition, from, -1, at === 0)
     this.#change(partition, to, 1, at === 0)
     partition.replicas[at] = to
+    this.moveCount++
   }
 
   moveLeader({ topic, replicas }: PartitionLayout, to: number): void {
@@ -146,6 +149,7 @@ export class Layout {
     assert(replicas.includes(to), 'the leader must be a replica')
     replicas[replicas.indexOf(to)] = from
     replicas[0] = to
+    this.moveCount++
     for (const { leaders } of [topic, this.totals]) {
       leaders[from]!--
       leaders[to]!++

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { assertCovered, SEED, seeds } from '../../../base/testing/test-run.ts'
+import { SEED, seeds } from '../../../base/testing/test-run.ts'
 import { Layout, type PlacementNode } from './layout.ts'
 import { type ExistingTopic, finish, type Plan, placePartitions, planMoves } from './planner.ts'
 
@@ -151,15 +151,11 @@ describe('kafka/metadata/placement/planner', () => {
     assert.match(String(place(1, nodes.slice(0, 3))), /All brokers are currently fenced/)
   })
 
-  it('rebalances any cluster under the rack rule, and leaves nothing for a third plan', () => {
-    let secondPlans = 0
-    for (const seed of SEEDS) {
+  it('rebalances any cluster under the rack rule, after which nothing is left to do', () => {
+    // With the last seed, an exchange of bytes allows a move that the rack rule had blocked.
+    for (const seed of [...SEEDS, 358115168]) {
       const { nodes, topics } = randomCluster(new SimRandom(seed))
-      const first = rebalanced(nodes, topics)
-      assertRackRule(nodes, listsOf(first), `seed ${seed}`)
-      // In about one cluster in 1,000, an exchange of bytes allows a move that was blocked.
-      const after = rebalanced(nodes, first)
-      if (listsOf(after).join(' ') !== listsOf(first).join(' ')) secondPlans++
+      const after = rebalanced(nodes, topics)
       const lengths = (all: ExistingTopic[]) => listsOf(all).map(({ length }) => length)
       assert.deepEqual(lengths(after), lengths(topics))
       assertRackRule(nodes, listsOf(after), `seed ${seed}`)
@@ -170,8 +166,6 @@ describe('kafka/metadata/placement/planner', () => {
       assert.ok(spreadOf(leaders) <= 1 + rigid, `seed ${seed}: leaders ${leaders}`)
       assert.deepEqual(listsOf(rebalanced(nodes, after)), listsOf(after), `seed ${seed}`)
     }
-    assert.ok(secondPlans <= 3 + SEEDS.length / 200, `${secondPlans} clusters needed a second plan`)
-    assertCovered(secondPlans === 0, 'one plan is enough for the fixed seeds')
   })
 
   it('copies at most one replica more than the share of a new node', () => {

@@ -15,6 +15,9 @@ import {
 } from './layout.ts'
 import { leaderRole, onlyPlanned, replicaRole, type Steps, spread } from './spread.ts'
 
+/** Only a safeguard: generated clusters settle within three rounds. */
+const ROUNDS_MAX = 20
+
 export interface PlacementRequest {
   /** The number of new partitions. */
   readonly count: number
@@ -112,19 +115,29 @@ export function* planMoves({ nodes, topics: existing, scope }: PlanRequest): Ste
     }
   }
   const limited = scope === 'all' ? <T>(role: T) => role : onlyPlanned
-  yield* spread(layout, topics, limited(replicaRole(layout)))
-  if (scope === 'all') yield* evenOutBytes(layout, topics)
+  yield* untilSettled(layout, function* () {
+    yield* spread(layout, topics, limited(replicaRole(layout)))
+    if (scope === 'all') yield* evenOutBytes(layout, topics)
+  })
   for (const { partitions } of topics) {
     yield
     for (const partition of partitions) keepLeader(layout, partition)
   }
-  yield* spread(layout, topics, limited(leaderRole(layout)))
+  yield* untilSettled(layout, () => spread(layout, topics, limited(leaderRole(layout))))
   const replicas: number[][][] = []
   for (const partitions of all) {
     yield
     replicas.push(partitions.map((one) => layout.idsOf(one.replicas)))
   }
   return { replicas, crowdedCount }
+}
+
+/** A later step can allow a move that an earlier one could not make, and a second plan would. */
+function* untilSettled(layout: Layout, round: () => Steps): Steps {
+  for (let rounds = 0, before = -1; layout.moveCount !== before && rounds < ROUNDS_MAX; rounds++) {
+    before = layout.moveCount
+    yield* round()
+  }
 }
 
 /** Runs all the steps without a pause. */

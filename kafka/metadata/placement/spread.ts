@@ -4,8 +4,7 @@
  *
  * One step takes a partition from a node that has at least two more than another. If the rack rule
  * or the replica lists allow no direct move between them, it goes through a chain of other nodes,
- * whose counts stay the same. Every step makes the spread more even, so the search ends, and a
- * layout that it has finished with needs no further moves.
+ * whose counts stay the same. Every step makes the spread more even, so the search ends.
  */
 import {
   type Counts,
