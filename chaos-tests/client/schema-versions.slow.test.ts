@@ -1,10 +1,10 @@
 /** Tests the codecs against a real registry, as its subjects and permissions change. */
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import fc from 'fast-check'
+import { until } from '../../base/testing/until.ts'
 import { type ApiCluster, startApiCluster } from '../../http/testing/api-cluster.ts'
 import { bytes, type Client, connect, topic } from '../../libraries/client/client.ts'
 import { type Codec, whenReady } from '../../libraries/client/topics/codec.ts'
@@ -44,6 +44,7 @@ describe('odradek/schemas: versions, types and permissions', () => {
   let client: Client
   let admin: RestClient
   let state: string
+  const events: string[] = []
   before(() => {
     state = mkdtempSync(join(tmpdir(), 'odradek-'))
   })
@@ -72,7 +73,7 @@ describe('odradek/schemas: versions, types and permissions', () => {
         .join(),
       'http.login': 'true',
     })
-    client = await connect({ brokers: brokers(), log() {} })
+    client = await connect({ brokers: brokers(), log: (_, { event }) => void events.push(event) })
     admin = new RestClient(httpTransport({ urls: [urlOf('admin')], timeoutMs: 20_000 }))
   })
   after(async () => {
@@ -80,72 +81,75 @@ describe('odradek/schemas: versions, types and permissions', () => {
     await cluster.stop()
   })
 
-  it('reads and writes the same after a restart, until a version is incompatible', async () => {
+  /** Encodes a key as a new `odradek produce --schema` does. */
+  const keyOf = (name: string, json: unknown) =>
+    new TopicJson(new Catalog(admin), name, 'key').encode(json)
+
+  it('rejects a codec that names no schema, and reads a reused name from the right field', async () => {
+    const sale = (fields: string) => `syntax = "proto3"; message Sale { ${fields} }`
+    await register('sales-value', sale('int32 price = 1;'))
+    await register('sales-value', sale('int32 net = 1; int32 price = 2;'))
+    const subject = 'sales-value'
+    for (const create of [avro, protobuf, jsonSchema]) {
+      // @ts-expect-error
+      await assert.rejects(create(registryOf(), { subject }), /\{ schema \}.*\{ version \}/)
+    }
+    const start = (version: number) => protobuf<object>(registryOf(), { subject, version })
+    const written = (await start(2)).encode({ net: 100, price: 120 })
+    assert.deepEqual(await read(await start(2), written), { net: 100, price: 120 })
+    assert.deepEqual(await read(await start(1), written), { price: 100 })
+  })
+
+  it('reads in the form of its own version, also after later and deleted ones', async () => {
     const [card, bank] = [record('Card', ID), record('Bank', ID)]
     const order = (...type: unknown[]) => record('Order', { name: 'payment', type })
-    const start = (more = {}) =>
-      avro<object>(registryOf(), { topic: 'orders', isKey: true, ...more })
+    const start = (version: number) =>
+      avro<object>(registryOf(), { topic: 'orders', isKey: true, version })
     await register('orders-key', order('null', card))
-    const key = (await start()).encode({ payment: { id: 1 } })
+    const key = (await start(1)).encode({ payment: { id: 1 } })
     await register('orders-key', order('null', card, bank))
-    assert.deepEqual(await read(await start(), key), { payment: { id: 1 } })
-    assert.deepEqual((await start()).encode({ payment: { id: 1 } }), key)
-    assert.deepEqual(await read(await start({ version: 2 }), key), { payment: { Card: { id: 1 } } })
+    assert.deepEqual(await read(await start(2), key), { payment: { Card: { id: 1 } } })
     await admin.call('DELETE', '/subjects/orders-key/versions/1')
-    const warned = once(process, 'warning')
-    assert.deepEqual((await start()).encode({ payment: { id: 1 } }), key)
-    assert.match((await warned)[0].message, /earlier form of Order\.payment and schema ID 1/)
+    assert.deepEqual(await read(await start(1), key), { payment: { id: 1 } })
+    assert.deepEqual((await start(1)).encode({ payment: { id: 1 } }), key)
+    assert.deepEqual(await keyOf('orders', { payment: { id: 1 } }), key)
     await admin.call('PUT', '/config/orders-key', { compatibility: 'NONE' })
     await register('orders-key', record('Other', ID))
-    await assert.rejects(read(await start(), key), /cannot be read as record Other/)
-
-    const old = 'message Old { optional int32 id = 1; }'
-    await register('p-value', old)
-    const written = (await protobuf(registryOf(), { subject: 'p-value' })).encode({ id: 1 })
-    await register('p-value', `message New {} ${old}`)
-    assert.deepEqual(await read(await protobuf(registryOf(), { subject: 'p-value' }), written), {
-      id: 1,
-    })
+    await assert.rejects(read(await start(3), key), /cannot be read as record Other/)
   })
 
-  it('keeps the forms of a deleted version only for the versions that followed it', async () => {
-    const [card, bank] = [record('Card', ID), record('Bank', ID)]
-    const order = (...type: unknown[]) =>
-      record('O', { name: 'p', type: ['null', ...type], default: null })
-    const start = () => avro<object>(registryOf(), { subject: 'gaps-value' })
-    for (const schema of [record('O'), order(card), order(card, bank)])
-      await register('gaps-value', schema)
-    const written = (await start()).encode({ p: { id: 1 } })
-    await admin.call('DELETE', '/subjects/gaps-value/versions/2')
-    assert.deepEqual(await read(await start(), written), { p: { id: 1 } })
-    await admin.call('DELETE', '/subjects/gaps-value')
-    await register('gaps-value', order(bank, card))
-    assert.deepEqual(await read(await start(), written), { p: { Card: { id: 1 } } })
-    const json = new TopicJson(new Catalog(admin), 'gaps', 'value')
-    await assert.rejects(json.encode({ '@schemaId': 99_999 }), /not a schema of this topic/)
+  it('produces keys with a deleted version only while the latest one follows it', async () => {
+    const withRegion = record('K', ID, { name: 'region', type: 'string', default: '' })
+    await register('gaps-key', record('K', ID))
+    const before = await keyOf('gaps', { id: 1 })
+    await register('gaps-key', withRegion)
+    await admin.call('DELETE', '/subjects/gaps-key/versions/1')
+    assert.deepEqual(await keyOf('gaps', { id: 1 }), before)
+    await admin.call('DELETE', '/subjects/gaps-key')
+    const { id } = await register('gaps-key', withRegion)
+    assert.equal((await keyOf('gaps', { id: 1 }))!.readInt32BE(1), id)
+    await assert.rejects(keyOf('gaps', { '@schemaId': 99_999 }), /not a schema of this topic/)
   })
 
-  it('writes the same key after a deleted version is registered again', async () => {
+  it('produces the same key after a deleted version is registered again', async () => {
     const first = record('K', ID)
-    const key = async () => (await avro(registryOf(), { subject: 'back-key' })).encode({ id: 1 })
     await register('back-key', first)
-    const before = await key()
+    const before = await keyOf('back', { id: 1 })
     await register('back-key', record('K', ID, { name: 'region', type: 'string', default: '' }))
     await admin.call('DELETE', '/subjects/back-key/versions/1')
     await register('back-key', first)
-    assert.deepEqual(await key(), before)
+    assert.deepEqual(await keyOf('back', { id: 1 }), before)
   })
 
-  it('starts with the version that programs used before an import', async () => {
-    const keyOf = (...more: object[]) =>
+  it('produces keys with the version that was the latest at an import', async () => {
+    const schemaOf = (...more: object[]) =>
       record('K', ID, ...more.map((one) => ({ type: 'int', default: 0, ...one })))
     await admin.call('PUT', '/mode/old-key', { mode: 'IMPORT' })
-    await register('old-key', keyOf(), { id: 100 })
-    await register('old-key', keyOf({ name: 'a' }), { id: 101 })
+    await register('old-key', schemaOf(), { id: 100 })
+    await register('old-key', schemaOf({ name: 'a' }), { id: 101 })
     await admin.call('DELETE', '/mode/old-key')
-    await register('old-key', keyOf({ name: 'a' }, { name: 'b' }))
-    const codec = await avro(registryOf(), { subject: 'old-key' })
-    assert.deepEqual(codec.encode({ id: 1 }), Buffer.concat([idFrame(101), Buffer.of(2, 0)]))
+    await register('old-key', schemaOf({ name: 'a' }, { name: 'b' }))
+    assert.deepEqual(await keyOf('old', { id: 1 }), Buffer.concat([idFrame(101), Buffer.of(2, 0)]))
   })
 
   it('produces what it shows as the same key and the same data, with any version', async () => {
@@ -162,7 +166,7 @@ describe('odradek/schemas: versions, types and permissions', () => {
           for (const [version, id] of ids.entries()) {
             const schema = (await catalog.schema(id))!
             const options = { style: 'json', message: 'Order' } as const
-            const bytes = serialize([{ id, schema }], part, chain[version]!.values[0], options)
+            const bytes = serialize({ id, schema }, chain[version]!.values[0], options)
             const again = (await json.encode(
               parseJson(printJson((await json.find(bytes, []))!.decode().data)),
             ))!
@@ -230,6 +234,29 @@ describe('odradek/schemas: versions, types and permissions', () => {
     await assert.rejects(denied, { code: 40301, message: /subject\.name\.strategy/ })
   })
 
+  it('keeps a consumer waiting while the registry rejects it for a moment', async () => {
+    await client.admin.createTopics(['late'], { partitions: 1 })
+    await allow('late')
+    await register('late-value', record('R', ID))
+    const value = await avro<object>(registryOf('ann'), { subject: 'late-value', version: 1 })
+    await register('extras-value', record('Extra'))
+    const references = [{ name: 'Extra', subject: 'extras-value', version: 1 }]
+    const extra = { name: 'extra', type: ['null', 'Extra'], default: null }
+    await register('late-value', record('R', ID, extra), { references })
+    const writer = await avro<object>(registryOf(), { subject: 'late-value', version: 2 })
+    await client.send(topic('late', { value: writer }), { value: { id: 1 } })
+    const seen: unknown[] = []
+    await using _consumer = await client.consume(
+      topic('late', { value }),
+      { group: 'late', from: 'earliest' },
+      (one) => void seen.push(one.value),
+    )
+    await until('the rejection is logged', () => events.includes('client.codec_waiting'))
+    await allow('extras')
+    await until('the record is handled', () => seen.length > 0)
+    assert.deepEqual(seen, [{ id: 1 }])
+  })
+
   it('stops a consumer that may not read an import, and skips only a foreign record', async () => {
     await client.admin.createTopics(['hers', 'dead', 'out'], { partitions: 1 })
     await allow('hers')
@@ -237,7 +264,8 @@ describe('odradek/schemas: versions, types and permissions', () => {
     // This codec retries a rejection for 1.5 seconds instead of a minute.
     const transport = httpTransport({ urls: [urlOf('ann')], timeoutMs: 10_000 })
     const catalog = new Catalog(new RestClient(transport), 1500)
-    const value = (await codecOf('AVRO', catalog, { subject: 'hers-value' })).codec as Codec<object>
+    const member = await codecOf('AVRO', catalog, { subject: 'hers-value', version: 1 })
+    const value = member.codec as Codec<object>
     const secret = await register('secret', record('Secret'))
     await assert.rejects(read(value, idFrame(secret.id)), /is not a version of hers-value/)
     const references = [{ name: 'Secret', subject: 'secret', version: 1 }]
@@ -246,7 +274,7 @@ describe('odradek/schemas: versions, types and permissions', () => {
       record('R', ID, { name: 's', type: ['null', 'Secret'], default: null }),
       { references },
     )
-    const writer = await avro<object>(registryOf(), { subject: 'hers-value' })
+    const writer = await avro<object>(registryOf(), { subject: 'hers-value', version: 2 })
     await client.send(topic('hers', { value: writer }), { value: { id: 1 } })
     await queue('jobs', writer, client).add({ id: 1 })
     const hers = topic('hers', { key: string, value })

@@ -7,11 +7,13 @@ import { skip } from '../../base/testing/skip.ts'
 import { TOKEN_AUDIENCE, TokenLogin } from '../../http/testing/token-login.ts'
 import { AUTHORIZER } from '../../kafka/config/security.ts'
 import { bytes, connect, topic } from '../../libraries/client/client.ts'
+import { Catalog } from '../../libraries/schemas/catalog.ts'
 import { idFrame } from '../../libraries/schemas/framing.ts'
 import { type HttpOptions, httpTransport } from '../../libraries/schemas/http-transport.ts'
 import { RestClient } from '../../libraries/schemas/rest-client.ts'
 import type { Format } from '../../libraries/schemas/schema.ts'
 import { avro, schemaRegistry } from '../../libraries/schemas/schemas.ts'
+import { TopicJson } from '../../libraries/schemas/topic-json.ts'
 import { TestAuthority } from '../../proto/testing/certificates.ts'
 import {
   configure,
@@ -237,8 +239,7 @@ describe('operations/schema-registry: an upgrade', () => {
     try {
       const proto = 'message M { optional int32 a = 1 [default = 0x10]; }'
       const register = () => client.register('p', { schemaType: 'PROTOBUF', schema: proto }, true)
-      const keyOf = async () =>
-        (await avro(schemaRegistry({ url: urls }), { subject: 'k-key' })).encode(1)
+      const keyOf = () => new TopicJson(new Catalog(client), 'k', 'key').encode(1)
       const { id } = await register()
       for (const schema of ['"int"', '"long"']) await client.register('k-key', { schema })
       const key = await keyOf()

@@ -7,7 +7,7 @@ import { until } from '../../base/testing/until.ts'
 import { type Client, connect, string, topic } from '../../libraries/client/client.ts'
 import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { queue } from '../../libraries/queue/queue.ts'
-import { avro, schemaRegistry } from '../../libraries/schemas/schemas.ts'
+import { avro, type NamedSchema, schemaRegistry } from '../../libraries/schemas/schemas.ts'
 import { runCommand } from '../../tools/rig/command.ts'
 import { clientOf, type FixtureNode } from './node.ts'
 
@@ -26,9 +26,9 @@ const EARLIEST_LOCAL = -4
 const LEADER_LIMIT_MS = 90_000
 export const quiet = { handleSignals: false, log: () => {} }
 
-async function parcelsOf({ registryUrl }: ServiceNode, options: { schema?: object } = {}) {
+async function parcelsOf({ registryUrl }: ServiceNode, options: NamedSchema = { version: 1 }) {
   const registry = schemaRegistry({ url: registryUrl })
-  const register = options.schema !== undefined
+  const register = 'schema' in options
   const value = await avro<Parcel>(registry, { subject: 'parcels-value', register, ...options })
   return topic('parcels', { value })
 }

@@ -68,7 +68,7 @@ export class SchemaFile {
   encode(json: unknown): Buffer {
     const { schema } = this
     const { type, data } = splitType(json)
-    if (type !== undefined && fullNameIn([{ id: 0, schema }], type) !== schema.types[0]) {
+    if (type !== undefined && fullNameIn([{ schema }], type) !== schema.types[0]) {
       throw new InvalidValueError(
         `has the type ${type}, but a record without a schema ID is read as ${schema.types[0]}`,
       )

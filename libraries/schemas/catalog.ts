@@ -86,13 +86,7 @@ export class Catalog {
           throw error
         })
         if (!version || (later && !areCompatible(later.schema, version.schema))) return history
-        const isUnstable = body.follows === undefined && live.length > 1
-        history.unshift({
-          ...version,
-          version: body.version,
-          isUnstable,
-          isDeleted: !live.includes(body.version),
-        })
+        history.unshift({ ...version, version: body.version })
         wanted = body.follows ?? (before === undefined ? 0 : body.version - 1)
       }
     }

@@ -13,7 +13,7 @@ export interface CodecOptions {
     | undefined
   /** Whether the codec is for keys. The default is true if the subject ends in `-key`. */
   readonly isKey?: boolean | undefined
-  /** The schema of the program's values. Leaving out both this and `version` is deprecated. */
+  /** The schema of the program's values. Either this or `version` is required. */
   readonly schema?: string | object | undefined
   /** The version of the subject to use as `schema`. */
   readonly version?: number | undefined
@@ -26,7 +26,7 @@ export interface CodecOptions {
 export type NamedSchema = { readonly schema: string | object } | { readonly version: number }
 
 export interface ProtobufOptions extends CodecOptions {
-  /** The type of the values. The default is the first message of the (oldest) schema. */
+  /** The type of the values. The default is the first message of the schema. */
   readonly message?: string | undefined
   /**
    * How the topic's serializers number a nested message that follows a map field. Confluent's

@@ -5,7 +5,7 @@ import type { Catalog } from './catalog.ts'
 import type { ProtobufOptions } from './codec-options.ts'
 import type { ParsedSchema } from './formats.ts'
 import { type Framed, HEADER_NAMES, type Header, type Part, unframe } from './framing.ts'
-import { fullNameIn, merged, serialize, type WriterSchema } from './history.ts'
+import { fullNameIn, serialize, type WriterSchema } from './history.ts'
 import { hasRules, type SchemaBody } from './rest-types.ts'
 import { type Format, InvalidValueError, mismatch, shown } from './schema.ts'
 import { STRATEGIES, subjectBy } from './subjects.ts'
@@ -15,16 +15,13 @@ import { Writers } from './writers.ts'
 export interface Member {
   readonly codec: Required<Codec<unknown>>
   readonly part: Part
-  /** The record names that the codec's type has had. */
-  readonly types: readonly (string | undefined)[]
-  /** The IDs of the versions that were known when the codec was created. */
-  readonly ids: readonly (number | string)[]
+  /** The record name of the codec's values. */
+  readonly type: string | undefined
+  /** The ID of the codec's schema, if that is registered. */
+  readonly id: number | undefined
   /** Returns the record name. Throws like `decode`. */
   typeOf(framed: Framed): string | undefined
 }
-
-/** The ID is undefined if the schema is not registered. */
-type Version = Omit<WriterSchema, 'id'> & { readonly id: number | undefined }
 
 function framedIn(bytes: Buffer, part: Part, headers: readonly Header[]): Framed {
   const framed = unframe(bytes, part, headers)
@@ -43,30 +40,21 @@ export async function codecOf(
   const parsed = body && (await catalog.parse(body))
   const part = (options.isKey ?? options.subject?.endsWith('-key')) ? 'key' : 'value'
   const subject = subjectIn(options, part, parsed)
-  const all: Version[] = body
-    ? [{ id: await idOf(catalog, subject, body, options), schema: parsed! }]
-    : await versionsOf(catalog, subject, options)
-  const found = all[0]!.schema.format
-  if (found !== format)
-    throw new UserError(`${subject} has a ${found} schema`, 1, { code: 'conflict' })
-  const message = format === 'PROTOBUF' ? messageIn(all as WriterSchema[], options) : undefined
-  const having = all.filter(({ schema }) => schema.types.includes(message!))
-  const versions = (having.length > 0 ? having : all) as WriterSchema[]
-  const isPinned = body !== undefined || options.version !== undefined
-  const { reader, writers } = isPinned
-    ? { reader: versions[0]!.schema, writers: versions }
-    : mergedFor(subject, part, versions)
+  const { id, schema } = body
+    ? { id: await idOf(catalog, subject, body, options), schema: parsed! }
+    : await versionOf(catalog, subject, options)
+  if (schema.format !== format)
+    throw new UserError(`${subject} has a ${schema.format} schema`, 1, { code: 'conflict' })
+  const message = format === 'PROTOBUF' ? messageIn(schema, options) : undefined
   const values = { style: 'native', message, mapEntries } as const
   // Otherwise each record would fail, and be taken for undecodable.
-  reader.checkUsable(values)
-  const known = new Map(all.flatMap(({ id, schema }) => (id === undefined ? [] : [[id, schema]])))
-  const loaded = new Writers(catalog, subject, known)
-  const id: number | undefined = versions.at(part === 'key' ? 0 : -1)!.id
+  schema.checkUsable(values)
+  const loaded = new Writers(catalog, subject, new Map(id === undefined ? [] : [[id, schema]]))
   const decodeWithHeaders = (bytes: Buffer, headers: readonly Header[]): unknown => {
     const { key, payload } = framedIn(bytes, part, headers)
     const writer = loaded.get(key)
     if (writer.format !== format) throw new Error(`schema ${key} is ${writer.format}`)
-    return reader.decode(payload, writer, values)
+    return schema.decode(payload, writer, values)
   }
   const prepare = (bytes: Buffer, headers: readonly Header[]): void => {
     const key = unframe(bytes, part, headers)?.key
@@ -76,7 +64,7 @@ export async function codecOf(
     codec: {
       name: format === 'JSON' ? 'jsonSchema' : format.toLowerCase(),
       encode: (value) => {
-        if (id !== undefined) return serialize(writers, part, value, values)
+        if (id !== undefined) return serialize({ id, schema }, value, values)
         throw new UserError(
           `the schema is not a version of ${subject}; pass { register: true }`,
           1,
@@ -88,29 +76,10 @@ export async function codecOf(
       framing: { id, header: HEADER_NAMES[part], prepare },
     },
     part,
-    types: message === undefined ? versions.map(({ schema }) => schema.types[0]) : [message],
-    ids: [...known.keys()],
+    type: message ?? schema.types[0],
+    id,
     typeOf: ({ key, payload }) => loaded.get(key).typeIn(payload, mapEntries),
   }
-}
-
-/** A program that was written for the latest version cannot be told from an older one. */
-function mergedFor(subject: string, part: Part, versions: readonly WriterSchema[]) {
-  const result = merged(versions)
-  const { changed } = result
-  const kept = [
-    ...(changed.length > 0 ? [`the earlier form of ${changed.slice(0, 5).join(', ')}`] : []),
-    ...(part === 'key' && versions.length > 1 ? [`schema ID ${versions[0]!.id} for its keys`] : []),
-  ]
-  if (kept.length === 0 && !versions[0]!.isUnstable) return result
-  const problem =
-    kept.length === 0
-      ? `the codec for ${subject} takes the latest version, so a restart can change its values`
-      : `the codec for ${subject} keeps ${kept.join(' and ')}, unlike the latest version`
-  process.emitWarning(`${problem}; pass { version } to choose one`, {
-    code: 'ODRADEK_SCHEMA_VERSION',
-  })
-  return result
 }
 
 function subjectIn(options: ProtobufOptions, part: Part, schema: ParsedSchema | undefined): string {
@@ -122,7 +91,7 @@ function subjectIn(options: ProtobufOptions, part: Part, schema: ParsedSchema | 
   if (subject !== undefined || (typeof topic !== 'string' && strategy !== 'RecordNameStrategy')) {
     throw new UserError("a schema codec needs either a subject such as 'orders-value', or a topic")
   }
-  const declared = schema && message !== undefined && fullNameIn([{ id: 0, schema }], message)
+  const declared = schema && message !== undefined && fullNameIn([{ schema }], message)
   const type = declared || (message ?? schema?.types[0])
   if (type !== undefined || strategy === 'TopicNameStrategy')
     return subjectBy(strategy, topic!, part, type!)
@@ -131,9 +100,9 @@ function subjectIn(options: ProtobufOptions, part: Part, schema: ParsedSchema | 
   )
 }
 
-function messageIn(versions: readonly WriterSchema[], { message }: ProtobufOptions) {
-  if (message !== undefined) return fullNameIn(versions, message) ?? message
-  return versions.flatMap(({ schema }) => schema.types)[0]
+function messageIn(schema: ParsedSchema, { message }: ProtobufOptions): string | undefined {
+  if (message === undefined) return schema.types[0]
+  return fullNameIn([{ schema }], message) ?? message
 }
 
 async function idOf(
@@ -155,13 +124,16 @@ async function idOf(
   return found?.id
 }
 
-async function versionsOf(catalog: Catalog, subject: string, { version }: ProtobufOptions) {
+async function versionOf(
+  catalog: Catalog,
+  subject: string,
+  { version }: ProtobufOptions,
+): Promise<WriterSchema> {
   if (version === undefined) {
-    const history = await catalog.history(subject)
-    if (history.length > 0) return history
-    throw new UserError(`subject ${subject} has no versions; register one, or pass { schema }`, 1, {
-      code: 'missing',
-    })
+    throw new UserError(
+      `the codec for ${subject} needs the schema that the program was written for; ` +
+        'pass it as { schema }, or its number in the registry as { version }',
+    )
   }
   if (!Number.isInteger(version) || version < 1) {
     throw new UserError(`version must be a whole number from 1, not ${shown(version)}`)
@@ -169,7 +141,7 @@ async function versionsOf(catalog: Catalog, subject: string, { version }: Protob
   const body = await catalog.client.version(subject, version)
   if (body === undefined)
     throw new UserError(`subject ${subject} has no version ${version}`, 1, { code: 'missing' })
-  return [await catalog.writer(body)]
+  return catalog.writer(body)
 }
 
 export function anyOfCodecs(members: ReadonlyMap<string, Member>): Codec<unknown> {
@@ -178,19 +150,17 @@ export function anyOfCodecs(members: ReadonlyMap<string, Member>): Codec<unknown
   if (first === undefined || all.some(([, { part }]) => part !== first.part)) {
     throw new UserError('anyOf() needs one or more codecs, either all for keys or all for values')
   }
-  for (const [name, { types }] of all) {
-    const other = all.find(([, one]) => one.types.includes(types.at(-1)))![0]
-    if (types.at(-1) === undefined)
-      throw new UserError(`the schema of ${name} needs a name or a title`)
-    if (other !== name)
-      throw new UserError(`${other} and ${name} both have the type ${types.at(-1)}`)
+  for (const [name, { type }] of all) {
+    if (type === undefined) throw new UserError(`the schema of ${name} needs a name or a title`)
+    const other = all.find(([, one]) => one.type === type)![0]
+    if (other !== name) throw new UserError(`${other} and ${name} both have the type ${type}`)
   }
   /** Prefers a member that already has the schema. Any of them can load another one. */
   const loaderOf = (key: Framed['key'] | undefined) =>
-    all.find(([, { ids }]) => ids.includes(key!))?.[1] ?? first
+    all.find(([, { id }]) => id === key)?.[1] ?? first
   const memberFor = (framed: Framed) => {
     const type = loaderOf(framed.key).typeOf(framed)
-    const found = all.find(([, { types }]) => types.includes(type))
+    const found = all.find(([, one]) => one.type === type)
     if (found !== undefined) return found
     throw new Error(`its type ${type ?? 'has no name, and'} is not among those of the codec`)
   }

@@ -78,7 +78,7 @@ export interface ParsedSchema {
   valueType(type: string | undefined): ValueType
   /**
    * Returns a schema that writes the bytes of this one, and whose values have the names and forms
-   * of `earlier` wherever that has them. It also reads the records of both.
+   * of `earlier` wherever that has them. Use it only for `valueType` and `encode`.
    */
   inFormOf(earlier: ParsedSchema, differences?: Differences): ParsedSchema
   /** Returns the canonical text, which is the same for schemas that differ only in layout. */
@@ -191,7 +191,7 @@ class Avro implements ParsedSchema {
     return decodeAvro(
       type.kind === 'bytes' && !isUnframed ? withSize(payload) : payload,
       type,
-      this.#form,
+      this.#schema.type,
       style,
     )
   }
@@ -209,14 +209,11 @@ class Json implements ParsedSchema {
   readonly format = 'JSON'
   readonly types: readonly string[]
   readonly #schema: JsonSchema
-  /** A document has one form in all versions, but need not be valid in each of them. */
-  readonly #earlier: readonly JsonSchema[]
 
-  constructor(schema: JsonSchema, earlier: readonly JsonSchema[] = []) {
+  constructor(schema: JsonSchema) {
     const { title } = schema.root as JsonObject
     this.types = typeof title === 'string' ? [title] : []
     this.#schema = schema
-    this.#earlier = earlier
   }
 
   typeIn(): string | undefined {
@@ -231,8 +228,9 @@ class Json implements ParsedSchema {
     return jsonValueType(this.#schema)
   }
 
-  inFormOf(earlier: Json): Json {
-    return new Json(this.#schema, [...earlier.#earlier, earlier.#schema])
+  /** A document has the same form in all versions. */
+  inFormOf(): Json {
+    return this
   }
 
   print(isNormalized: boolean): string {
@@ -262,18 +260,11 @@ class Json implements ParsedSchema {
   }
 
   /** A value for display is not validated, because it should be visible even if it is wrong. */
-  decode(payload: Buffer, writer: Json, { style }: ValueOptions): unknown {
+  decode(payload: Buffer, _writer: Json, { style }: ValueOptions): unknown {
     const text = UTF8.decode(payload)
     if (style !== 'native') return parseJson(text)
-    const isEarlier = this.#earlier.includes(writer.#schema) && writer.#schema.isUsable
-    const document: unknown = JSON.parse(text)
-    // The version at which the history starts has accepted the documents of those before it.
-    const [first] = this.#earlier
-    const fitsFirst = () => first?.isUsable && first.accepts(first.root as JsonObject, document)
-    const isOther = writer.#schema !== this.#schema && !isEarlier
-    const schema = isEarlier ? writer.#schema : isOther && fitsFirst() ? first! : this.#schema
-    schema.check(document)
-    return parseNative(text, (document) => withNumbers(document, [...this.#earlier, this.#schema]))
+    this.#schema.check(JSON.parse(text))
+    return parseNative(text, (document) => withNumbers(document, this.#schema))
   }
 }
 

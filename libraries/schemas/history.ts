@@ -1,22 +1,18 @@
 /**
- * Reads and writes with the compatible versions of a subject, for users who name no schema.
+ * Merges the compatible versions of a subject, for the commands, whose users name no schema.
  *
- * Invariant: a new compatible version only adds to what is read, and never changes the bytes of a
- * key that could be written before.
+ * Invariant: a new compatible version only adds names to those that SQL knows, and never changes
+ * the bytes of a key that could be written before.
  */
 import { ByteWriter } from './bytes.ts'
 import type { ParsedSchema, ValueOptions } from './formats.ts'
-import { idFrame, type Part } from './framing.ts'
+import { idFrame } from './framing.ts'
 import { Differences, InvalidValueError } from './schema.ts'
 
 /** A schema with which records are written. */
 export interface WriterSchema {
   readonly id: number
   readonly schema: ParsedSchema
-  /** The subject has several versions, and its registry does not say which one programs use. */
-  readonly isUnstable?: boolean
-  /** A soft-deleted version still writes keys, whose bytes must not change, but no values. */
-  readonly isDeleted?: boolean | undefined
 }
 
 const ROLES = { reader: 'one', writer: 'the other', isReaderNew: true, isLenient: true }
@@ -36,7 +32,10 @@ export function takesJsonOf(later: ParsedSchema, earlier: ParsedSchema): boolean
 }
 
 /** Returns the full name of a Protobuf message, whose name may lack the package. */
-export function fullNameIn(versions: readonly WriterSchema[], name: string): string | undefined {
+export function fullNameIn(
+  versions: readonly Pick<WriterSchema, 'schema'>[],
+  name: string,
+): string | undefined {
   const types = versions.flatMap(({ schema }) => schema.types)
   // A nested message needs the names of those around it, or a later version could take its name.
   const shortestFirst = types.filter(
@@ -46,56 +45,56 @@ export function fullNameIn(versions: readonly WriterSchema[], name: string): str
   return shortestFirst.sort((a, b) => a.length - b.length)[0]
 }
 
-/**
- * Returns a key or value in Confluent's wire format. A value is written with the newest version
- * that can hold it, and a key with the oldest. An earlier JSON Schema would only validate less, so
- * a JSON value needs the newest. Throws the newest version's InvalidValueError.
- */
+/** Returns a key or value in Confluent's wire format. Throws InvalidValueError. */
 export function serialize(
-  versions: readonly WriterSchema[],
-  part: Part,
+  { id, schema }: WriterSchema,
   value: unknown,
   options: ValueOptions,
 ): Buffer {
-  const last = versions.length - 1
-  let failure: unknown
-  for (let tried = 0; tried <= last; tried++) {
-    const at = part === 'key' ? tried : last - tried
-    if (part === 'value' && at < last && versions[at]!.isDeleted) continue
-    try {
-      const output = new ByteWriter()
-      output.raw(idFrame(versions[at]!.id))
-      versions[at]!.schema.encode(output, value, options)
-      return output.finish()
-    } catch (error) {
-      // An earlier version may also be unusable, for example because of a pattern.
-      if (at === last && !(error instanceof InvalidValueError)) throw error
-      if (at === last) failure = error
-      const isFinal = part === 'value' && versions[at]!.schema.format === 'JSON'
-      if (isFinal || (error as InvalidValueError).isAmbiguous) throw error
-    }
-  }
-  if (last > 0) (failure as Error).message += ' (in the latest version; no earlier one fits either)'
-  throw failure
+  const output = new ByteWriter()
+  output.raw(idFrame(id))
+  schema.encode(output, value, options)
+  return output.finish()
 }
 
-/** Returns the schema that reads all versions, and each version as it writes the values of that. */
-export function merged(versions: readonly WriterSchema[]) {
-  const schemas = versions.map(({ schema }) => schema)
-  const differences = new Differences()
-  const reader = schemas.reduce((earlier, one, at) =>
-    one.inFormOf(earlier, at === schemas.length - 1 ? differences : undefined),
-  )
-  const writers = versions.map(({ id, isDeleted, schema: declared }, at): WriterSchema => {
-    let schema = at === versions.length - 1 ? reader : undefined
+/** Writes a key with the oldest version that can hold it. Throws the newest version's error. */
+export function serializeKey(
+  versions: readonly WriterSchema[],
+  key: unknown,
+  options: ValueOptions,
+): Buffer {
+  for (const version of versions.slice(0, -1)) {
+    try {
+      return serialize(version, key, options)
+    } catch (error) {
+      // An earlier version may also be unusable, for example because of a pattern.
+      if ((error as InvalidValueError).isAmbiguous) throw error
+    }
+  }
+  try {
+    return serialize(versions.at(-1)!, key, options)
+  } catch (error) {
+    if (error instanceof InvalidValueError && !error.isAmbiguous && versions.length > 1)
+      error.message += ' (in the latest version; no earlier one fits either)'
+    throw error
+  }
+}
+
+/** Returns the names and forms of all versions, and each version as it writes values of those. */
+export function merged(versions: readonly WriterSchema[]): {
+  readonly forms: ParsedSchema
+  readonly writers: WriterSchema[]
+} {
+  const forms = versions.map(({ schema }) => schema).reduce((earlier, one) => one.inFormOf(earlier))
+  const writers = versions.map(({ id, schema: declared }, at): WriterSchema => {
+    let schema = at === versions.length - 1 ? forms : undefined
     return {
       id,
-      isDeleted,
       get schema() {
-        schema ??= declared.inFormOf(reader)
+        schema ??= declared.inFormOf(forms)
         return schema
       },
     }
   })
-  return { reader, writers, changed: [...differences.changed] }
+  return { forms, writers }
 }

@@ -27,24 +27,15 @@ export function hide(target: Data, name: string, get: () => unknown): void {
   Object.defineProperty(target, name, { get, set, configurable: true })
 }
 
-/** Makes a field available under the names that later versions have given it. */
-export function addNames(target: Data, name: string, laterNames: readonly string[]): void {
-  const get = () => target[name]
-  const set = (value: unknown) => put(target, name, value)
-  for (const later of laterNames) {
-    if (!Object.hasOwn(target, later)) Object.defineProperty(target, later, { get, set })
-  }
-}
-
 /** Like `own`, but ignores a hidden property. */
 export function visible(source: Readonly<Data>, name: string): unknown {
   const isHidden = Object.getOwnPropertyDescriptor(source, name)?.enumerable === false
   return isHidden ? undefined : own(source, name)
 }
 
-/** Returns a field's value. A copy that sets a later name still has the old value under `name`. */
+/** Returns the value of a renamed field. Its latest name takes precedence. */
 export function fieldValue(source: Readonly<Data>, name: string, laterNames: readonly string[]) {
-  return visible(source, laterNames.findLast((one) => visible(source, one) !== undefined) ?? name)
+  return own(source, laterNames.findLast((one) => own(source, one) !== undefined) ?? name)
 }
 
 export const notAField = (name: string, type: string): unknown =>

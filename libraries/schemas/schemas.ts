@@ -68,13 +68,11 @@ export function schemaRegistry(options: RegistryOptions): SchemaRegistry {
  * Creates a codec. Rejects with RegistryError if the registry is down or rejects the schema. Only
  * `protobuf` accepts the options `message` and `mapEntries`.
  */
-export interface CodecFactory {
-  <T>(registry: SchemaRegistry, options: ProtobufOptions & NamedSchema): Promise<Codec<T>>
-  /** @deprecated Pass `schema` or `version`, so that the program decides the form of its values. */
-  <T>(registry: SchemaRegistry, options: ProtobufOptions): Promise<Codec<T>>
-}
+export type CodecFactory = <T>(
+  registry: SchemaRegistry,
+  options: ProtobufOptions & NamedSchema,
+) => Promise<Codec<T>>
 
-// The three share one type, because TypeScript cannot call a union of overloaded functions.
 export const avro: CodecFactory = factoryOf('AVRO')
 export const jsonSchema: CodecFactory = factoryOf('JSON')
 export const protobuf: CodecFactory = factoryOf('PROTOBUF')

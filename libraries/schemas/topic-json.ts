@@ -11,6 +11,7 @@ import {
   fullNameIn,
   merged,
   serialize,
+  serializeKey,
   takesJsonOf,
   type WriterSchema,
 } from './history.ts'
@@ -137,7 +138,7 @@ export class TopicJson {
   readonly #lookups = new Map<SchemaKey, Lookup>()
   readonly #histories = new Map<string, Promise<WriterSchema[]>>()
   /** Each subject's runs of compatible versions, the newest first. */
-  readonly #chains = new Map<string, { first: number; reader: ParsedSchema | undefined }[]>()
+  readonly #chains = new Map<string, { first: number; forms: ParsedSchema | undefined }[]>()
   #hasSubject: boolean | undefined
   #latest: ParsedSchema | undefined
 
@@ -195,7 +196,7 @@ export class TopicJson {
 
   /**
    * Returns a schema with the names and defaults that the compatible versions of its subject give
-   * its records, as a codec resolves them.
+   * its records.
    */
   async resolved(schema: ParsedSchema, place: Place | undefined): Promise<ParsedSchema> {
     if (schema.format === 'JSON') return schema
@@ -206,12 +207,12 @@ export class TopicJson {
       const versions = await this.#catalog.history(subject, chains.at(-1)?.first ?? Infinity)
       chains.push({
         first: versions[0]?.version ?? 0,
-        reader: versions[0] && merged(versions).reader,
+        forms: versions[0] && merged(versions).forms,
       })
     }
-    const { reader } = chains.find(({ first }) => first <= version)!
-    const isRelated = reader?.format === schema.format && (place || areCompatible(reader, schema))
-    return isRelated ? schema.inFormOf(reader) : schema
+    const { forms } = chains.find(({ first }) => first <= version)!
+    const isRelated = forms?.format === schema.format && (place || areCompatible(forms, schema))
+    return isRelated ? schema.inFormOf(forms) : schema
   }
 
   async #findSubject(): Promise<void> {
@@ -282,7 +283,7 @@ export class TopicJson {
     }
   }
 
-  /** Keys are written as a codec writes them, and values as the versions declare them. */
+  /** Keys keep the forms of the oldest version, and values have those that each one declares. */
   #history(subject: string): Promise<WriterSchema[]> {
     const load = async () => {
       const versions = await this.#catalog.history(subject)
@@ -360,11 +361,7 @@ export class TopicJson {
     const having = all.filter(({ schema }) => schema.types.includes(message!))
     const options = { style: 'json', message, mapEntries: this.#options.mapEntries } as const
     const versions = having.length > 0 ? having : all
-    return serialize(
-      this.#part === 'key' ? versions : versions.slice(-1),
-      this.#part,
-      data,
-      options,
-    )
+    if (this.#part === 'key') return serializeKey(versions, data, options)
+    return serialize(versions.at(-1)!, data, options)
   }
 }

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { ByteReader, floatIn, narrowed } from '../bytes.ts'
 import { integerOf, type JsonObject, numberOf } from '../json-text.ts'
-import { addNames, hide, own, put } from '../properties.ts'
+import { own, put } from '../properties.ts'
 import { NESTING_MAX, type Style } from '../schema.ts'
 import { avroProblems } from './compatibility.ts'
 import { inScaleOf, inUnitOf, logicalTypeOf, shownBytes } from './logical-types.ts'
@@ -29,7 +29,6 @@ const EMPTY_ITEMS_MAX = 1_000_000
 interface Plan {
   readonly read: readonly { readonly from: AvroType; readonly to: readonly AvroField[] }[]
   readonly defaulted: readonly AvroField[]
-  readonly renamed: readonly AvroField[]
 }
 
 const plans = new WeakMap<AvroRecord, WeakMap<AvroRecord, Plan>>()
@@ -52,12 +51,12 @@ function planOf(writer: AvroRecord, reader: AvroRecord): Plan {
   )
   for (const field of fields) {
     // An alias renames the writer's field, so a field that reuses the old name gets its default.
-    const isNew = renamed.has(field.name) && field.default !== undefined && !field.history
+    const isNew = renamed.has(field.name) && field.default !== undefined
     const source = isNew ? undefined : writerFieldOf(field, writer)
     if (targets.get(source)?.push(field) === undefined) targets.set(source, [field])
   }
   const defaulted = targets.get(undefined) ?? []
-  const missing = defaulted.find((field) => !defaultedOf(field) && !field.history?.isPartial)
+  const missing = defaulted.find((field) => field.default === undefined)
   if (missing !== undefined) {
     throw new Error(`the field ${reader.name}.${missing.name} is missing and has no default`)
   }
@@ -65,14 +64,10 @@ function planOf(writer: AvroRecord, reader: AvroRecord): Plan {
     from: one.type,
     to: targets.get(one) ?? [],
   }))
-  const plan = { read, defaulted, renamed: fields.filter((one) => one.history?.laterNames.length) }
+  const plan = { read, defaulted }
   plans.set(writer, (plans.get(writer) ?? new WeakMap()).set(reader, plan))
   return plan
 }
-
-/** Returns the declaration whose default applies to a record that lacks the field. */
-export const defaultedOf = (field: AvroField): AvroField | undefined =>
-  field.history ? field.history.defaulted : field.default === undefined ? undefined : field
 
 const isSameKind = (reader: AvroType, writer: AvroType) =>
   reader.kind === writer.kind && (!('name' in reader) || namesMatch(reader, writer as NamedType))
@@ -168,7 +163,7 @@ class Decoder {
     if (depth > NESTING_MAX) throw new Error(`the data has more than ${NESTING_MAX} levels`)
     const from = writer.kind === 'union' ? choose(writer.branches, this.#input.zigzag()) : writer
     const to = writer === wanted ? from : isSameKind(wanted, from) ? wanted : targetOf(wanted, from)
-    const value = this.#resolved(from, to.form ?? to, depth)
+    const value = this.#resolved(from, to, depth)
     return wanted.kind === 'union' ? unionValue(wanted, to, value, this.#style) : value
   }
 
@@ -224,7 +219,7 @@ class Decoder {
     }
   }
 
-  #record({ read, defaulted, renamed }: Plan, depth: number): object {
+  #record({ read, defaulted }: Plan, depth: number): object {
     const record: Record<string, unknown> = {}
     for (const { from, to } of read) {
       const start = this.#input.offset
@@ -235,11 +230,8 @@ class Decoder {
       }
     }
     for (const field of defaulted) {
-      const source = defaultedOf(field)
-      if (source === undefined) hide(record, field.name, () => lack(field))
-      else put(record, field.name, defaultValue(source.type, source.default, this.#style))
+      put(record, field.name, defaultValue(field.type, field.default, this.#style))
     }
-    for (const { name, history } of renamed) addNames(record, name, history!.laterNames)
     return record
   }
 
@@ -260,13 +252,8 @@ class Decoder {
   }
 }
 
-/** Only a program that reads the field depends on it, so the record itself is not rejected. */
-function lack({ name }: AvroField): never {
-  throw new Error(`the schema of this record has no field ${name}, and the field has no default`)
-}
-
 function symbolOf(symbol: string, reader: AvroEnum): string {
-  const found = (reader.readable ?? reader.indexes).has(symbol) ? symbol : reader.default
+  const found = reader.indexes.has(symbol) ? symbol : reader.default
   if (found === undefined) throw new Error(`the enum ${reader.name} has no symbol ${symbol}`)
   return found
 }

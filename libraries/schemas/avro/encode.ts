@@ -21,7 +21,7 @@ import {
 import { fieldValue, notAField, own } from '../properties.ts'
 import { InvalidValueError, mismatch, NESTING_MAX, type Style } from '../schema.ts'
 import { isDate } from '../times.ts'
-import { defaultedOf, defaultValue } from './decode.ts'
+import { defaultValue } from './decode.ts'
 import { inUnitOf, isCount, logicalTypeOf } from './logical-types.ts'
 import {
   type AvroField,
@@ -29,6 +29,7 @@ import {
   type AvroType,
   type AvroUnion,
   branchesOf,
+  defaultedOf,
   describe,
   nameOf,
 } from './types.ts'
@@ -81,17 +82,17 @@ function fromForm(type: AvroType, form: AvroType, value: unknown): unknown {
   if (type.kind === 'string' && Buffer.isBuffer(value) && isUtf8(value)) return value.toString()
   const number = type.kind === 'float' && form.kind === 'double' ? numberOf(value) : undefined
   if (number !== undefined && !Object.is(shortestFloat(Math.fround(number)), number)) {
-    throw new InvalidValueError('was a double, and would be rounded as a float; name a version')
+    throw new InvalidValueError('was a double, and would be rounded as a float; add "@schemaId"')
   }
   const [ours, theirs] = [logicalTypeOf(type), logicalTypeOf(form)]
   if (ours === undefined || theirs === undefined) return theirs?.encode(value) ?? value
   if (theirs.unitNanos === undefined || !isCount(value)) return value
   const count = expectInteger(value, 64)
-  // A program that reads a Date has nothing that shows in which unit it counts.
+  // A time is printed as text, so nothing shows in which unit its writer counts.
   if (ours.unitNanos !== theirs.unitNanos && isDate(theirs.decode(0 as never, 'native'))) {
     const units = [form, type].map(({ properties }) => properties['logicalType']).join(' or ')
     const error = new InvalidValueError(
-      `could be a count of ${units}; pass a Date, or name a version`,
+      `could be a count of ${units}; write the time as text, or add "@schemaId"`,
     )
     throw Object.assign(error, { isAmbiguous: true })
   }

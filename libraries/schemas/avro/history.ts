@@ -2,13 +2,13 @@
 import { isDeepStrictEqual } from 'node:util'
 import { printJson } from '../json-text.ts'
 import type { Differences } from '../schema.ts'
-import { defaultedOf } from './decode.ts'
 import { logicalTypeOf } from './logical-types.ts'
 import {
   type AvroField,
   type AvroRecord,
   type AvroType,
   branchesOf,
+  defaultedOf,
   type NamedType,
   nameOf,
   namesMatch,
@@ -16,8 +16,8 @@ import {
 import { areConfusable, wrapperOf } from './unions.ts'
 
 /**
- * Returns a type that writes the bytes of `type`, and reads those of both. Whatever `earlier` has
- * keeps its name, its representation and its default.
+ * Returns a type that writes the bytes of `type`. Whatever `earlier` has keeps its name, its
+ * representation and its default.
  */
 export const avroInFormOf = (
   type: AvroType,
@@ -118,14 +118,9 @@ class Merger {
     const aliases = distinct(type.aliases, [old.name], old.aliases)
     if (type.kind === 'record') return this.#record(type, old as AvroRecord, aliases)
     if (type.kind === 'fixed') return { ...type, aliases, ...(!isSame && { form }) }
-    const { readable, symbols, default: fallback = type.default } = old as typeof type
+    const { symbols } = old as typeof type
     if (symbols.some((one) => !type.indexes.has(one))) this.#differences.narrowed.add(path)
-    return {
-      ...type,
-      aliases,
-      default: fallback,
-      readable: new Set([...type.symbols, ...(readable ?? symbols)]),
-    }
+    return { ...type, aliases }
   }
 
   #record(type: AvroRecord, earlier: AvroRecord, aliases: readonly string[]): AvroRecord {
@@ -137,7 +132,7 @@ class Merger {
     const { pairs, left } = pair(own, [...earlier.fields.values()], FIELD_TESTS)
     const alone = (field: AvroField, declared: AvroField | undefined): AvroField => {
       const history = { laterNames: [], ...field.history, declared, defaulted: defaultedOf(field) }
-      return { ...field, history: { ...history, isPartial: true } }
+      return { ...field, history }
     }
     const fields = own.map((field) =>
       pairs.has(field) ? this.#field(field, pairs.get(field)!, type) : alone(field, field),
@@ -161,14 +156,13 @@ class Merger {
     const hasOtherDefault =
       declared.default !== undefined &&
       !isDeepStrictEqual(declared.default, isNull ? null : defaulted!.default)
-    const isPartial = earlier.history?.isPartial === true
     if (declared.name !== name || hasOtherDefault) this.#differences.changed.add(path)
     return {
       ...declared,
       name,
       type: this.merge(declared.type, earlier.type, path),
       aliases: distinct(laterNames, earlier.aliases, declared.aliases),
-      history: { declared, defaulted, laterNames, isPartial, isNullIfOmitted: isNull },
+      history: { declared, defaulted, laterNames, isNullIfOmitted: isNull },
     }
   }
 }

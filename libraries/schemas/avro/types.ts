@@ -45,11 +45,13 @@ export interface FieldHistory {
   /** The first declaration that has a default. */
   readonly defaulted: AvroField | undefined
   readonly laterNames: readonly string[]
-  /** Whether some version lacks the field. */
-  readonly isPartial: boolean
   /** An earlier version had no default and wrote null, which a later default must not change. */
   readonly isNullIfOmitted?: boolean
 }
+
+/** Returns the declaration whose default applies to a record that lacks the field. */
+export const defaultedOf = (field: AvroField): AvroField | undefined =>
+  field.history ? field.history.defaulted : field.default === undefined ? undefined : field
 
 export interface AvroRecord extends Named {
   readonly kind: 'record'
@@ -63,8 +65,6 @@ export interface AvroEnum extends Named {
   readonly indexes: ReadonlyMap<string, number>
   readonly symbols: readonly string[]
   readonly default: string | undefined
-  /** The symbols of all versions, which can be read even if they cannot be written. */
-  readonly readable?: ReadonlySet<string>
 }
 
 export type NamedType =

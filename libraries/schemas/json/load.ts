@@ -76,10 +76,6 @@ export class JsonSchema {
     return under(nodes, (node) => node['type'] ?? [])
   }
 
-  get isUsable(): boolean {
-    return this.#obstacle === undefined
-  }
-
   /** Throws InvalidSchemaError if documents cannot be validated. */
   checkUsable(): void {
     if (this.#obstacle === undefined) return
@@ -148,25 +144,24 @@ function subschemasAt(node: JsonObject, step: Step): unknown {
 
 /**
  * Turns the bigints of a document back into numbers where the schema says `number`, and the number
- * prints as the same digits. That is how JSON.stringify writes a large double. The oldest of
- * `versions` that declares a type for the place decides.
+ * prints as the same digits. That is how JSON.stringify writes a large double.
  */
 export function withNumbers(
   document: unknown,
-  versions: readonly JsonSchema[],
+  schema: JsonSchema,
   path: readonly Step[] = [],
 ): unknown {
-  const inner = (one: unknown, step: Step) => withNumbers(one, versions, [...path, step])
+  const inner = (one: unknown, step: Step) => withNumbers(one, schema, [...path, step])
   if (Array.isArray(document)) return document.map(inner)
   if (isObject(document))
     return Object.fromEntries(
       Object.entries(document).map(([name, one]) => [name, inner(one, name)]),
     )
   if (typeof document !== 'bigint' || String(Number(document)) !== String(document)) return document
-  const types = versions.find((one) => one.isUsable && one.typesAt(path).length > 0)?.typesAt(path)
+  const types = schema.typesAt(path)
   const isDouble =
-    !types?.includes('integer') &&
-    (types?.includes('number') || BigInt.asIntN(65, document) !== document)
+    !types.includes('integer') &&
+    (types.includes('number') || BigInt.asIntN(65, document) !== document)
   return isDouble ? Number(document) : document
 }
 

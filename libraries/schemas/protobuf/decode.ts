@@ -1,7 +1,7 @@
 /** Decodes Protobuf, with a schema or by field numbers. */
 import { isUtf8 } from 'node:buffer'
 import { ByteReader, bytesIn, floatIn, narrowed } from '../bytes.ts'
-import { addNames, hide, put } from '../properties.ts'
+import { hide, put } from '../properties.ts'
 import type { Style } from '../schema.ts'
 import { Typed } from '../typed.ts'
 import { isStructPart, toStandardJson } from './standard-json.ts'
@@ -222,12 +222,9 @@ export function decodeProtobuf(
   const added = (isJson && message.added) || NO_FIELDS
   const found = valuesByField(bytes, message, added)
   const data: Record<string, unknown> = {}
-  for (const declared of added === NO_FIELDS ? message.fields : [...message.fields, ...added]) {
-    const values = found.get(declared)
-    const written = (writer !== message && fieldOf(writer, declared.number)) || declared
-    // The values of all integer types have one form, so each version's range can be read.
-    const isAnyInteger = declared.history && isInteger(declared) && isInteger(written)
-    const field = isAnyInteger ? { ...declared, type: written.type } : declared
+  for (const field of added === NO_FIELDS ? message.fields : [...message.fields, ...added]) {
+    const values = found.get(field)
+    const written = (writer !== message && fieldOf(writer, field.number)) || field
     const { target } = field
     const name = isJson && message.fullName === JSON_VALUE ? camelCase(field.name) : field.name
     if (written !== field && values !== undefined) checkFit(message, field, written, values)
@@ -237,12 +234,6 @@ export function decodeProtobuf(
       const inner = decodeProtobuf(value as Buffer, target, style, source, depth + 1)
       return isJson && !isStructPart(message) ? standard(target, inner, depth + 1) : inner
     }
-    // A version without presence has left out a zero, and not an unset field.
-    const isImplicitZero =
-      field.history &&
-      written !== declared &&
-      written.label !== 'repeated' &&
-      !hasPresence(written, writer)
     let value: unknown
     if (field.label === 'repeated') {
       const items = values?.map(convert) ?? []
@@ -252,7 +243,7 @@ export function decodeProtobuf(
       // The parts of a message are merged, and of any other value the last one applies.
       const isSplit = target?.kind === 'message' && values.length > 1
       value = convert(isSplit ? Buffer.concat(values as Buffer[]) : values.at(-1)!)
-    } else if (message.isMapEntry || !hasPresence(field, message) || isImplicitZero) {
+    } else if (message.isMapEntry || !hasPresence(field, message)) {
       const isMessage = isJson && target?.kind === 'message'
       value = isMessage
         ? new Typed(convert(ZEROS.subarray(8)), null)
@@ -271,9 +262,6 @@ export function decodeProtobuf(
       put(data, name, new Typed(undefined, value))
       if (values !== undefined) put(data, `[${name.slice(1)}]`, new Typed(value, undefined))
     }
-  }
-  for (const { name, history } of message.fields) {
-    if (history?.laterNames.length) addNames(data, name, history.laterNames)
   }
   return data
 }

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { ByteWriter, expectBytes, expectFloat, expectInteger, expectText } from '../bytes.ts'
 import { exactNumber, isMap, isRecord, type JsonObject } from '../json-text.ts'
-import { fieldValue, notAField, own, visible } from '../properties.ts'
+import { notAField, own, visible } from '../properties.ts'
 import { InvalidValueError, mismatch, type Style } from '../schema.ts'
 import { written } from '../typed.ts'
 import { checkFit, DEPTH_MAX, valuesIn, wireFieldsOf, wireTypeOf, zeroOf } from './decode.ts'
@@ -75,9 +75,7 @@ function namesOf(field: Field, style: Style): string[] {
 
 /** Returns undefined if the field is not set. */
 function givenFor(field: Field, value: JsonObject, style: Style): unknown {
-  const { name, history, options } = field
-  if (style === 'native' && history !== undefined)
-    return fieldValue(value, name, history.laterNames) ?? undefined
+  const { name, options } = field
   if (style === 'native') return (options.length > 0 ? visible : own)(value, name) ?? undefined
   const [one, other] = namesOf(field, style)
     .map((key) => own(value, key))

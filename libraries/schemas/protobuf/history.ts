@@ -22,8 +22,8 @@ export class MessageMerger {
   }
 
   /**
-   * Returns a message that writes the bytes of `message`, and reads those of both. Whatever
-   * `earlier` has keeps its name, its representation and its default.
+   * Returns a message that writes the bytes of `message`. Whatever `earlier` has keeps its name,
+   * its representation and its default.
    */
   merge(message: Message, earlier: Message): Message {
     const known = this.#merged.get(message) ?? new Map<Message, Message>()

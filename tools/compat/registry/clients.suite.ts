@@ -55,7 +55,7 @@ function stepsFor(topic: string, n: number): Step[] {
 /** Reads a value with `odradek/schemas`, and returns the step for reading what that writes. */
 async function throughOurCodec(url: string, step: Step): Promise<Step> {
   const { format, topic, n, hex, header } = step
-  const options = { subject: `${topic}-value` }
+  const options = { subject: `${topic}-value`, version: 1 }
   const codec = await CODECS[format]<{ n: number }>(schemaRegistry({ url }), options)
   const headers = header ? [{ key: HEADER_NAMES.value, value: Buffer.from(header, 'hex') }] : []
   const decode = () => codec.decodeWithHeaders!(Buffer.from(hex!, 'hex'), headers)
@@ -95,7 +95,7 @@ describe('tools/compat/registry: serializers', function () {
         const results = JSON.parse(await outputOf([...command, url, JSON.stringify(some)]))
         for (const [at, { message }] of some.entries()) {
           const bytes = Buffer.from(results[at].hex, 'hex')
-          const options = { subject: `${topic}-value`, message }
+          const options = { subject: `${topic}-value`, version: 1, message }
           const codec = await protobuf(registry, { ...options, mapEntries })
           // A codec rejects every message but its own.
           codec.decode(bytes)

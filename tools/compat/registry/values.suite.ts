@@ -252,6 +252,7 @@ describe('compat/registry: values', function () {
         const create = { AVRO: avro, JSON: jsonSchema, PROTOBUF: protobuf }[format]!
         const codec: Codec<unknown> = await create(schemaRegistry({ url }), {
           subject,
+          version: 1,
           ...(message && { message }),
         })
         const read = (await whenReady(
