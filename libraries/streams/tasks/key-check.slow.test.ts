@@ -194,3 +194,28 @@ describe('misplaced keys', () => {
     assert.throws(() => app('shop', build), /not co-partitioned/)
   })
 })
+
+describe('checking the placement of structured keys', () => {
+  it('does not walk the key of each record once more', async () => {
+    let reads = 0
+    const key = {
+      name: 'json',
+      encode: (one: object) => Buffer.from(JSON.stringify(one)),
+      decode(bytes: Buffer): object {
+        const { region, id } = JSON.parse(String(bytes))
+        return {
+          region,
+          get id(): number {
+            reads++
+            return id
+          },
+        }
+      },
+    }
+    const visits = topic('visits', { key, value: json<number>() })
+    const d = driver(app('counter', (t) => t.stream(visits).count('counts')))
+    const keys = Array.from({ length: 10_000 }, (_, at) => ({ region: 'eu', id: at % 100 }))
+    await Promise.all(keys.map((one) => d.send(visits, one, 1)))
+    assert.ok(reads > 0 && reads < 2.5 * keys.length, `${reads} reads`)
+  })
+})
