@@ -12,43 +12,10 @@ import { startCluster } from '../../testing/cluster.ts'
 import { must, ROOT, run } from '../deploy/tools.ts'
 import { commandFor, type Example, printedExamples } from './examples.ts'
 import { PROBES } from './probes.ts'
-import { PRINTED_BROKER, Program, type Project } from './program.ts'
+import { PRINTED_BROKER, type Project } from './program.ts'
+import { checkExample, SCENARIOS } from './scenarios.ts'
 import { followTutorial, TUTORIAL } from './tutorial.ts'
 
-/** What the page promises of an example that talks to a running cluster. */
-interface Scenario {
-  /** `odradek` commands that provide the example's input. */
-  readonly input?: readonly string[]
-  /** A pattern for the standard output, or for the records of `topic`. */
-  readonly output: RegExp
-  readonly topic?: string
-  /** A pattern for the standard output after Ctrl-C. */
-  readonly afterInterrupt?: RegExp
-}
-
-/** An example that is not listed here must exit with code 0. */
-const SCENARIOS: Readonly<Record<string, Scenario>> = {
-  'hello.mts': { output: /^ann: hello$/m },
-  'count.mts': { input: ['produce greetings hello -k ann'], topic: 'totals', output: /^1$/m },
-  'jobs.mts': { output: /^mailing ann@example\.com$/m },
-  'billing.mts': { topic: 'invoices', output: /"total":144/, afterInterrupt: /^$/ },
-  'shout.mts': { input: ['produce words hello'], topic: 'shouts', output: /^HELLO$/m },
-  'nest.mts': { output: /^billing 120$/m, afterInterrupt: /^stopped$/m },
-  'traced.mts': {
-    output: /traceId: '(\w+)'.*'send greetings'.*traceId: '\1'.*'process greetings'/s,
-  },
-  'mails.mts': { output: /^user@example\.com 1$/m },
-  'reminders.mts': {
-    input: [
-      'topic create payments',
-      'produce orders -i json {"key":"ann","value":"{\\"amount\\":7}","timestamp":1000}',
-      'produce orders -k bob {"amount":8}',
-      'produce payments -k bob {"method":"card"}',
-    ],
-    topic: 'unpaid',
-    output: /^7$/m,
-  },
-}
 const NODE_MAJORS = [20, 22, 24]
 const OTHER_RUNTIMES = [
   ['Bun', '@oven/bun-linux-x64', 'bin/bun'],
@@ -142,20 +109,7 @@ async function check(example: Example, project: Project): Promise<void> {
   await using cluster = code.includes(PRINTED_BROKER) ? await startCluster() : undefined
   writeFileSync(join(project.cwd, file), code.replaceAll(PRINTED_BROKER, cluster?.brokers[0] ?? ''))
   const [command, ...args] = commandFor(example, project.version).split(' ')
-  const scenario = SCENARIOS[file]
-  if (scenario === undefined) {
-    await must(command!, args, { ...project, limitMs: 120_000 })
-    return
-  }
-  const odradek = (line: string) => ['odradek', ...line.split(' '), '-b', cluster!.bootstrap]
-  for (const line of scenario.input ?? []) await must('npx', odradek(line), project)
-  await using program = new Program(project, [command!, ...args])
-  const consume = odradek(`consume ${scenario.topic} --from-beginning --exit`)
-  await program.until(scenario.output, async () => {
-    return scenario.topic ? (await run('npx', consume, project)).stdout : program.stdout
+  await checkExample(file, project, [command!, ...args], (words) => {
+    return ['npx', 'odradek', ...words, '-b', cluster!.bootstrap]
   })
-  if (scenario.afterInterrupt === undefined) return
-  await program.interrupt()
-  assert.match(program.stdout, scenario.afterInterrupt)
-  assert.doesNotMatch(program.stderr, /Error/)
 }
