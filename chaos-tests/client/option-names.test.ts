@@ -5,6 +5,7 @@ import { SimRandom } from '../../base/sim/random.ts'
 import { closedAddress } from '../../base/testing/closed-address.ts'
 import { SEED } from '../../base/testing/test-run.ts'
 import { connect } from '../../libraries/client/client.ts'
+import type { LibraryOptions } from '../../libraries/client/options/connection-options.ts'
 import { queue } from '../../libraries/queue/queue.ts'
 import { avro, schemaRegistry } from '../../libraries/schemas/schemas.ts'
 import {
@@ -34,8 +35,8 @@ function inApp(build: (t: Builder, extra: object) => unknown): Call {
   return (extra) => app('shop', (t) => void build(t, extra))
 }
 
-function connecting(name: string, open: (options: { brokers: string }) => unknown) {
-  const call: Call = (extra) => open({ brokers, ...{ connectTimeout: 0, log: nothing }, ...extra })
+function connecting(name: string, open: (options: LibraryOptions) => unknown) {
+  const call: Call = (extra) => open({ brokers, connectTimeout: 0, log: nothing, ...extra })
   const oauth = { mechanism: 'OAUTHBEARER', token: 'token' }
   return {
     [name]: call,

@@ -85,7 +85,7 @@ describe('odradek/schemas: versions, types and permissions', () => {
   const keyOf = (name: string, json: unknown) =>
     new TopicJson(new Catalog(admin), name, 'key').encode(json)
 
-  it('rejects a codec that names no schema, and reads a reused name from the right field', async () => {
+  it('requires a version, and reads a reused name from the field of that version', async () => {
     const sale = (fields: string) => `syntax = "proto3"; message Sale { ${fields} }`
     await register('sales-value', sale('int32 price = 1;'))
     await register('sales-value', sale('int32 net = 1; int32 price = 2;'))

@@ -242,7 +242,7 @@ describe('libraries/schemas/spellings: the precision of encoded values', () => {
       ['"float"', 20000001, 20000000],
       ['"float"', 1e-50, 0],
       ['"double"', 2n ** 60n + 1n, 2 ** 60],
-      ['{"type":"long","logicalType":"local-timestamp-millis"}', new Date(86_400_000), 86_400_000],
+      ['{"type":"long","logicalType":"local-timestamp-millis"}', dateOf(86_400_000), 86_400_000],
       ['"string"', '\ud800', '\ufffd'],
       ['["float","long"]', 20000001, 20000001],
       ['["long","double"]', 2 ** 60, 2 ** 60],

@@ -1,6 +1,6 @@
 /** The names of the options that each operator takes. */
 import type { OptionNames } from '../../../base/option-names.ts'
-import type { EachOptions, SendOptions } from './calls/each-types.ts'
+import type { EachOptions } from './calls/each-types.ts'
 import type { MapAsyncOptions, RetryOptions, SinkOptions } from './calls/options.ts'
 import type { StreamOptions, TableOptions, TimeOptions } from './source-options.ts'
 
@@ -28,7 +28,6 @@ export const EACH_OPTIONS: OptionNames<EachOptions<unknown> & MapAsyncOptions> =
   emits: true,
   sendsTo: true,
 }
-export const SEND_OPTIONS: OptionNames<SendOptions> = { headers: true, timestampMs: true }
 export const STREAM_OPTIONS: OptionNames<StreamOptions> = { ...TIME_OPTIONS, deadLetter: true }
 export const TABLE_OPTIONS: OptionNames<TableOptions & StreamOptions> = {
   ...STREAM_OPTIONS,

@@ -85,7 +85,7 @@ describe('records after keyBy', () => {
     assert.deepEqual(values(d.read(out)), ['2 at 2'])
   })
 
-  it('wait for a strict partition that is quiet, and are each processed once after an upgrade', async () => {
+  it('wait for a quiet strict partition, and are processed once after an upgrade', async () => {
     const build = (strict: boolean) => {
       return app('shop', (t) => byItem(t.stream(orders, { strict, quiet: '1m' })).to(out))
     }

@@ -1,6 +1,6 @@
 /** One call of a handler. Its output and its changes are kept only if it succeeds. */
 
-import { checkOptionNames } from '../../../../base/option-names.ts'
+import { checkOptionNames, type OptionNames } from '../../../../base/option-names.ts'
 import type { RecordHeader } from '../../../../base/wire/batch/records.ts'
 import { durationMs } from '../../../client/options/duration.ts'
 import type { Codec } from '../../../client/topics/codec.ts'
@@ -8,8 +8,9 @@ import type { Topic } from '../../../client/topics/topic.ts'
 import type { Output } from '../../partition.ts'
 import { decoded } from '../../stores/store-cache.ts'
 import type { Moment } from '../../time/stamp.ts'
-import { SEND_OPTIONS } from '../option-names.ts'
 import type { KeyTimer, SendOptions, State } from './each-types.ts'
+
+const SEND_OPTIONS: OptionNames<SendOptions> = { headers: true, timestampMs: true }
 
 /** What an attempt needs to know about its handler. */
 export interface Handler {
