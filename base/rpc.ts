@@ -32,10 +32,9 @@ export class RpcError extends Error {
   }
 }
 
-/** Decodes another node's rejection. Nodes up to 0.5.0 send no cause, only the message. */
+/** Decodes another node's rejection. */
 export function denialOf(message: string, cause: unknown): RpcError {
-  const isTls = cause ? cause === 'tls' : / (TLS|certificate)\b/.test(message)
-  return new RpcError('denied', message, { linkCause: isTls ? 'tls' : 'rejected' })
+  return new RpcError('denied', message, { linkCause: cause === 'tls' ? 'tls' : 'rejected' })
 }
 
 /** The identity of a node, as stated in its certificate. */

@@ -37,6 +37,7 @@ import {
 import { ImageAuthorizer } from './adapters/image-authorizer.ts'
 import { NodeUsers } from './adapters/users.ts'
 import { internalReplicasOf } from './coordination/internal-replicas.ts'
+import { migrate } from './migrations/migrate.ts'
 import type { ControllerClient } from './peers/controller-client.ts'
 import { DelayMeter } from './peers/delay-meter.ts'
 import type { SelfIdentity } from './peers/hello.ts'
@@ -160,6 +161,7 @@ export class ClusterMember {
       askLogEnds: (id, places) => this.logEnds.ask(id, places),
       announceHandovers: this.#serveHandovers().announce,
       internalReplicas: (topic) => internalReplicasOf(settings, topic),
+      migrate: (controller) => migrate(controller, logger),
       busyTopics: () => this.#partitions?.busyTopics() ?? [],
       maybe: world.maybe,
     })

@@ -15,6 +15,3 @@ export function isUnderReplicated(
 ): boolean {
   return partition.isr.length < replicationFactorOf(partition)
 }
-
-/** Up to 0.5.0, nodes and commands know the risk `records` only as this end of the evidence. */
-export const SINGLE_REPLICA_RISK = 'Topics with one replica lose their records if one disk fails.'

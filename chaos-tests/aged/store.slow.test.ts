@@ -43,7 +43,6 @@ describe('chaos-tests/aged/store', () => {
       clock: realClock,
       namespace: () => 'cluster',
       mayDelete: () => true,
-      onForeignUpload: (key) => assert.fail(key),
       image: () => image,
       expiryTimeMs: () => nowMs,
       delayMs: () => 0,

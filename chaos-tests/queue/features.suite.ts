@@ -44,7 +44,7 @@ describe('odradek/queue features', function () {
     await q.until('the job is due', async () => (await q.jobs.counts()).waiting === 2)
     const source = nodes.nodes[0]!
     const folder = join(source.dataDirectory, `${q.name}-0`)
-    await q.odradek('topic', 'restore', folder, '--to', `${restored.name}:0`)
+    await q.odradek('topic', 'append', folder, '--to', `${restored.name}:0`)
     const crons = (await restored.jobs.schedules()).map(({ cron }) => cron)
     assert.deepEqual(crons, ['0 0 29 2 *', '0 1 29 2 *'])
     await restored.jobs.work({ onCompleted: restored.onCompleted }, (job) =>
@@ -61,7 +61,7 @@ describe('odradek/queue features', function () {
     await Promise.all([q.jobs.add('later', { delay: '1h' }), restored.jobs.counts()])
     const folder = join(nodes.nodes[0]!.dataDirectory, `${q.name}-0`)
     const restore = async () =>
-      (await q.run('topic', 'restore', folder, '--to', `${restored.name}:0`)).stderr
+      (await q.run('topic', 'append', folder, '--to', `${restored.name}:0`)).stderr
     assert.doesNotMatch(await restore(), /Skipped/)
     assert.match(await restore(), /Skipped 1 /)
   })

@@ -27,6 +27,7 @@ import {
   runJobs,
   settingsFor,
 } from './contents.ts'
+import { MIGRATION_CASES, prepareMigrationNode } from './migrations/cases.ts'
 import { clientOf, registryUrlOf, serviceSettings } from './node.ts'
 import { expectRestore, expectServices, expectUploads, fillServices } from './services.ts'
 
@@ -204,6 +205,23 @@ describe('chaos-tests/upgrade: real processes', function () {
     }
     await traffic.check()
   })
+
+  for (const migration of MIGRATION_CASES) {
+    it(`rolls back after step ${migration.step} of the migration`, async function () {
+      const program = await orSkip(this, prepareRelease(PREVIOUS_RELEASE.commit))
+      const server = await prepareMigrationNode(migration)
+      try {
+        for (const next of [undefined, program]) {
+          server.options.program = next
+          await server.start()
+          await until('the data is migrated', () => migration.isMigrated(server.ports.kafka))
+          await server.kill()
+        }
+      } finally {
+        await server.remove()
+      }
+    })
+  }
 
   for (const release of RELEASES.filter((one) => !PEER_RELEASES.includes(one))) {
     it(`reports a peer that runs ${release.name}`, async function () {

@@ -1,7 +1,6 @@
 /** Asks each node for its health findings, over the Kafka listener that the client already uses. */
 
 import { CLUSTER_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
-import { SINGLE_REPLICA_RISK } from '../../base/wire/replication-factor.ts'
 import { describeHealth } from '../../libraries/client/admin/nodes.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { check } from '../../libraries/client/errors.ts'
@@ -77,16 +76,7 @@ export async function healthOfNode(cluster: Cluster, broker: Broker): Promise<No
   if (health.errorCode === CLUSTER_AUTHORIZATION_FAILED) return without('denied')
   check(health.errorCode, `health of node ${node}`)
   const findings = health.findings.map((finding) => ({ node, ...finding }))
-  return {
-    node,
-    status: 'checked',
-    findingCount: health.findingCount,
-    findings,
-    warnings: warnings.map((one) => ({
-      ...one,
-      risk: one.risk || (one.evidence.endsWith(SINGLE_REPLICA_RISK) ? 'records' : ''),
-    })),
-  }
+  return { node, status: 'checked', findingCount: health.findingCount, findings, warnings }
 }
 
 /** A node that the client cannot ask is judged by its heartbeats to the controller. */

@@ -156,7 +156,7 @@ async function measure(
   const sourceEarliest = await lookUpTopics(source.requests, names, { at: 'earliest' })
   const sourceEnds = await settledEnds(source.requests, names)
   const anchors = new Map(status.anchors.map((one) => [placeOf(one.topic, one.partition), one]))
-  const allNotes = new Map(status.returnNotes?.map((one) => [one.topic, one]))
+  const allNotes = new Map(status.returnNotes.map((one) => [one.topic, one]))
   const positions = groupBy(
     groups.flatMap(({ groupId, topics }) => topics.map((topic) => ({ groupId, ...topic }))),
     ({ name }) => name,
@@ -186,7 +186,7 @@ async function measure(
         one.sourceEndOffset > one.sourceFromOffset &&
         (state !== 'returned' || one.endOffset > one.fromOffset),
     )
-    const wasRenumbered = (notes.renumbered ?? String(status.back?.isRenumbered)) === 'true'
+    const wasRenumbered = notes.renumbered === 'true'
     const isShifted = ranges.some((one) => one.fromOffset !== one.sourceFromOffset)
     const isRenumbered = isShifted || (isBegun ? wasRenumbered : renumbers)
     const moved = new Set(notes.positions?.split(','))

@@ -34,7 +34,7 @@ export async function back(
   const { here, definition } = sides
   const { id: mirrorId } = status
   const wasPromoted =
-    status.returnedTopics.length > 0 || status.deletedTopics?.some((one) => one.state === 'deleted')
+    status.returnedTopics.length > 0 || status.deletedTopics.some((one) => one.state === 'deleted')
   if (status.topics.every(awaitsPromotion) && status.topics.length > 0 && !wasPromoted) {
     const hint = 'the source is still complete, and `odradek mirror delete` removes the copies'
     throw new UserError(`no topic has been promoted; ${hint}`)

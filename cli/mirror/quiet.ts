@@ -8,7 +8,6 @@ import { EXIT } from '../client/session.ts'
 import { printStatus } from '../output.ts'
 import { activeGroups, readPositions } from './groups.ts'
 import { listed, type Side } from './sides.ts'
-import { stalledPartitions } from './stalled.ts'
 
 export const POLL_MS = 500
 const REPORT_MS = 2000
@@ -69,7 +68,6 @@ export class QuietWatch {
     const groups = await activeGroups(requests, new Set(names))
     const replicated = await lookUpTopics(requests, names, { at: 'latest' })
     const ends = await logEnds()
-    const stalled = await stalledPartitions(this.#side, names)
     const nowMs = cluster.clock.monotonicMs()
     const written = differences(ends, earlier)
     const open = written.length > 0 ? [] : differences(replicated, stable)
@@ -84,7 +82,6 @@ export class QuietWatch {
       ...(written.length > 0 ? [`a producer is still writing to ${listed(written)}`] : []),
       ...(open.length > 0 ? [`a transaction is open in ${listed(open)}`] : []),
       ...(unreplicated.length > 0 ? [`records are not replicated in ${listed(unreplicated)}`] : []),
-      ...(stalled.length > 0 ? [`the ISR is below min.insync.replicas in ${listed(stalled)}`] : []),
       ...(groups.length > 0 ? [`these groups still have members: ${listed(groups)}`] : []),
     ].join(', and ')
     if (obstacles !== '') return this.#obstructed(obstacles)

@@ -5,7 +5,7 @@ import { messageOf, UserError } from '../../base/errors.ts'
 import { realClock } from '../../base/real/clock.ts'
 import type { ClientSecurity } from '../../base/security/client-security.ts'
 import type { MirrorSource, MirrorStatus, MirrorTopic } from '../../base/wire/messages/mirror.ts'
-import { mirrorStatus } from '../../libraries/client/admin/mirror.ts'
+import { hidesLogEnd, mirrorStatus } from '../../libraries/client/admin/mirror.ts'
 import { type AdminRequests, remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { ClientError, KafkaError } from '../../libraries/client/errors.ts'
@@ -113,6 +113,12 @@ export async function withSides(
     }
     if (clusterId === (await cluster.metadata([])).clusterId) {
       throw new UserError(`${bootstrap} is this cluster; name the new cluster with --bootstrap`)
+    }
+    // A promotion could miss acknowledged records of such a source.
+    if (hidesLogEnd(await requests.retried(() => client.any()))) {
+      throw new UserError(
+        `${bootstrap} runs a release of Odradek that is too old; upgrade it first`,
+      )
     }
     const hide = (urls = '') => urls.replace(/\/\/[^/]*@/g, `//${HIDDEN}`)
     const urls = {

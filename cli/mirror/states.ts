@@ -63,7 +63,7 @@ export const awaitsPromotion = ({ partitions }: TopicStatus): boolean =>
 /** Returns the states that the cluster has recorded. Each loop overrides the earlier ones. */
 export function statesOf(status: MirrorStatus): Map<string, TopicState> {
   const states = new Map<string, TopicState>()
-  for (const { name, state } of status.deletedTopics ?? []) states.set(name, state)
+  for (const { name, state } of status.deletedTopics) states.set(name, state)
   for (const name of status.ownTopics) states.set(name, 'own')
   for (const one of status.topics)
     states.set(one.name, awaitsPromotion(one) ? 'copying' : 'promoted')

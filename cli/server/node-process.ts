@@ -201,7 +201,7 @@ function listenersWithoutHost(settings: Settings): string[] {
 /**
  * Handles SIGTERM and SIGINT until the node has started, since PID 1 ignores a signal that has no
  * handler. The exit is delayed until `allowExit`, so that a node that is started and stopped right
- * away still completes its segments, which an older release relies on.
+ * away still completes its segments.
  */
 class StartupSignals {
   #isReceived = false

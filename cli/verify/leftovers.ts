@@ -1,12 +1,10 @@
 /**
  * Finds the topics and groups of runs that were killed. Runs may overlap, so each one shows that it
  * is alive: its name has the time of its start, and each commit has the present time as metadata.
- * The runs of older releases have neither, and show it only by writing to their topic.
  */
 import type { Random } from '../../base/random.ts'
 import { VERIFY_PREFIX } from '../../base/wire/topic-names.ts'
 import { groupsOfNode } from '../../libraries/client/admin/groups.ts'
-import { lookUpOffsets } from '../../libraries/client/admin/offset-lookup.ts'
 import { groupOffsets } from '../../libraries/client/admin/offsets.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { listTopics } from '../../libraries/client/admin/topics.ts'
@@ -17,9 +15,7 @@ import type { Report } from './report.ts'
 
 /** Allows for the hourly audit of a long run, and for clocks that differ. */
 const SILENT_MS = 5 * 60_000
-const RUN = new RegExp(
-  `^${VERIFY_PREFIX}(?:([0-9a-f]{8})[0-9a-f]{6}|[0-9a-f]{12})(?=$|-\\d+-\\d+$)`,
-)
+const RUN = new RegExp(`^${VERIFY_PREFIX}([0-9a-f]{8})[0-9a-f]{6}(?=$|-\\d+-\\d+$)`)
 
 export const runNameOf = (nowMs: number, random: Random): string =>
   VERIFY_PREFIX + Math.floor(nowMs / 1000).toString(16) + random.bytes(3).toString('hex')
@@ -37,28 +33,15 @@ export async function leftoversOfKilledRuns(
     ...(await listTopics(requests)).map((name) => ({ type: 'topic' as const, name })),
   ].flatMap((one) => {
     const [run, seconds = ''] = RUN.exec(one.name) ?? []
-    return run === undefined || isRecent(1000 * Number.parseInt(seconds, 16))
-      ? []
-      : { ...one, run, isDated: seconds !== '' }
+    return run === undefined || isRecent(1000 * Number.parseInt(seconds, 16)) ? [] : { ...one, run }
   })
   const alive = new Set<string>()
-  for (const { type, name, run, isDated } of found) {
-    if (type === 'topic') {
-      if (!isDated && (await mayBeInUse(cluster, name))) alive.add(run)
-      continue
-    }
+  for (const { type, name, run } of found) {
+    if (type === 'topic') continue
     const places = await groupOffsets(requests, { name, isShare: false })
     const options = { requireStable: false, timeoutMs: cluster.options.timeoutMs }
     const commits = await committedOnce(new CoordinatorLink(cluster, name), name, places, options)
     if (commits.some((commit) => isRecent(Number(commit?.metadata)))) alive.add(run)
   }
   return found.filter(({ run }) => !alive.has(run))
-}
-
-/** A topic that has never had a record may belong to a run that has just started. */
-async function mayBeInUse(cluster: Cluster, topic: string): Promise<boolean> {
-  const partitions = [...(await cluster.leaders(topic)).keys()]
-  const highest = async (at: 'latest' | number) =>
-    Math.max(...(await lookUpOffsets(remoteRequests(cluster), { topic, partitions, at })).values())
-  return (await highest('latest')) === 0 || (await highest(cluster.clock.nowMs() - SILENT_MS)) >= 0
 }

@@ -9,13 +9,11 @@ import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { listTopics } from '../../libraries/client/admin/topics.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { CoordinatorLink } from '../../libraries/client/coordinator.ts'
-import { check } from '../../libraries/client/errors.ts'
 import { commitOnce } from '../../libraries/client/group/offsets.ts'
-import { Producer } from '../../libraries/client/producer.ts'
 import { Node } from '../../node/node.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { withCluster } from '../client/session.ts'
-import { leftoversOfKilledRuns, runNameOf } from './leftovers.ts'
+import { runNameOf } from './leftovers.ts'
 import { NodeProbe } from './node-probe.ts'
 import { NODE_STEPS } from './report.ts'
 import { Verification } from './verification.ts'
@@ -86,37 +84,6 @@ describe('cli/verify/verification', () => {
     world.host('node-3').kill()
     assert.deepEqual(await blamed('stopped'), ['3 connect'])
     for (const name of ['outside', 'node-1', 'node-2']) world.host(name).kill()
-  })
-
-  it('judges the run of an older release by its records', async () => {
-    await using nodes = await startCluster({ nodes: 1 })
-    const shared = { bootstrap: nodes.bootstrap, output: 'text', timeout: '30000' }
-    await withCluster(shared, async (cluster) => {
-      const admin = adminOf(cluster, realRandom)
-      const names = ['a', 'b', 'c'].map((digit) => `odradek-verify-${digit.repeat(12)}`)
-      await admin.createTopics(names.map((name) => ({ name, partitions: 2 })))
-      for (const [at, ageMs] of [600_000, 0].entries()) {
-        const [topic, groupId] = [names[at]!, `${names[at]}-1-0`]
-        const timestampMs = cluster.clock.nowMs() - ageMs
-        await new Producer(cluster).send(topic, [{ value: null, partition: 1, timestampMs }])
-        const committer = {
-          groupId,
-          memberId: '',
-          generationIdOrMemberEpoch: -1,
-          groupInstanceId: null,
-        }
-        const commit = { topic, partition: 1, offset: 2 ** 48, metadata: '2' }
-        const link = new CoordinatorLink(cluster, groupId)
-        await remoteRequests(cluster).retried(async () =>
-          check((await commitOnce(link, committer, [commit], 30_000))[0] ?? 0, groupId),
-        )
-      }
-      const leftovers = await leftoversOfKilledRuns(cluster, [1])
-      assert.deepEqual(
-        leftovers.map(({ name }) => name),
-        [`${names[0]}-1-0`, names[0]],
-      )
-    })
   })
 
   it('removes what a killed run has left, but nothing of a live one', async () => {

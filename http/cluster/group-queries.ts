@@ -54,7 +54,7 @@ export interface SummariesRequest {
   /** Null selects all groups. */
   readonly groups: readonly string[] | null
   readonly measuresLag: boolean
-  /** Lets the node omit the groups that cannot be on this page. Older releases ignore it. */
+  /** Lets the node omit the groups that cannot be on this page. */
   readonly page?: RequestOf<'groups'>
 }
 

@@ -38,13 +38,11 @@ type Filter = RequestOf<'findings'>
 
 interface NodeReport {
   /** One of each sort of finding, including hidden ones. It needs Describe on the cluster. */
-  readonly judged?: readonly Judged[]
+  readonly judged: readonly Judged[]
   readonly findings: readonly Finding[]
   /** The number of findings that are not listed, by kind. */
   readonly omitted: Readonly<Record<string, number>>
   readonly stalls: readonly Stall[]
-  /** Older releases require this field, and look for hot partitions in its topics. */
-  readonly busyTopics: readonly never[]
   readonly historyMs: number
 }
 
@@ -66,7 +64,6 @@ export class ClusterFindings {
           ...limited(visible<Finding>(others, permissions), filter),
           judged: permissions.allows('describe', 'cluster') ? sortsOf(all) : [],
           stalls: stallsOf(all, node, permissions),
-          busyTopics: [],
           historyMs: trends.historyMs,
         }
       },
@@ -107,7 +104,7 @@ export class ClusterFindings {
     const findings = groupedByCause(listed, { image, voters })
     const isComplete = permissions.allows('describe', 'cluster')
     const hidden = [
-      ...reports.flatMap((report) => report.judged ?? []),
+      ...reports.flatMap((report) => report.judged),
       ...availabilityFindings(availability, () => isComplete),
     ]
     return {

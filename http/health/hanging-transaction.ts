@@ -17,9 +17,8 @@ export interface Stall {
   readonly offset: number
   readonly endOffset: number
   readonly durationMs: number
-  /** Nodes up to 0.6.0 omit these two. */
-  readonly evidence?: string
-  readonly action?: string
+  readonly evidence: string
+  readonly action: string
 }
 
 export const STALL_KIND = 'last-stable-offset-stuck'
@@ -56,8 +55,8 @@ export function hangingTransaction(stall: Stall, transactions: readonly Transact
     title: `A hanging transaction blocks ${topic}-${partition}`,
     resource: `${topic}-${partition}`,
     subject: { topic, partition, offset: String(offset), transactionalId },
-    evidence: stall.evidence ?? `read_committed consumers cannot pass offset ${offset}.`,
-    action: stall.action ?? 'Run `odradek cluster health` for the cause.',
+    evidence: stall.evidence,
+    action: stall.action,
     details: detailsOf({
       'Transactional ID': transactionalId,
       'Producer ID': blocking?.producerId,

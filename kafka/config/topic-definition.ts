@@ -13,7 +13,7 @@ import {
 interface Traits {
   /**
    * The level of `odradek.version` that a cluster needs before the setting can be used. It is 0
-   * only if no harm comes from nodes of an earlier release ignoring the setting.
+   * if every supported peer either knows the setting or can ignore it without harm.
    */
   readonly level: number
   /** Defines a broker setting of this name too, for the topics without their own value. */

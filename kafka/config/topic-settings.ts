@@ -139,7 +139,7 @@ const KAFKA_TOPIC_SETTINGS: readonly TopicSetting[] = [
   bool('remote.log.delete.on.disable', false, null, { level: 0 }).is(
     'Must be true to turn `remote.storage.enable` off, which deletes the records in the tier.',
   ),
-  bool('remote.storage.enable', false, null, { level: 4 }).is(
+  bool('remote.storage.enable', false, null, { level: 0 }).is(
     'Whether the topic keeps old records in the object store ' +
       '([tiered storage](../operate/tiered-storage.md)).',
   ),
@@ -195,17 +195,15 @@ const STRATEGIES = ['', 'io.confluent.kafka.serializers.subject.'].flatMap((pref
 /** All topic settings: Kafka's and Odradek's own. */
 export const TOPIC_SETTINGS: readonly TopicSetting[] = [
   ...KAFKA_TOPIC_SETTINGS,
-  // Earlier releases would not validate records.
   ...['key', 'value'].map((part) =>
-    bool(`confluent.${part}.schema.validation`, false, null, { level: 4 }).is(
+    bool(`confluent.${part}.schema.validation`, false, null, { level: 0 }).is(
       `Whether the leader rejects a record unless its ${part} is null or has the ID of a schema ` +
         `in a subject that \`confluent.${part}.subject.name.strategy\` names.`,
     ),
   ),
-  // Earlier releases would validate and authorize a topic's subjects by the default strategy.
   ...['key', 'value'].map((part) =>
     text(`confluent.${part}.subject.name.strategy`, STRATEGIES[0]!, oneOf(...STRATEGIES), {
-      level: 5,
+      level: 0,
     }).is(
       `How the subjects of the ${part}s are named: \`TOPIC-${part}\`, the record name, ` +
         'or `TOPIC-` and that name. With the last, the subjects have the ACLs of the topic.',
@@ -247,10 +245,8 @@ export const TOPIC_DEFAULT_SETTINGS: readonly Setting[] = TOPIC_SETTINGS.flatMap
 
 const GATED = TOPIC_SETTINGS.filter(({ level }) => level > 0)
 
-/** The level of `odradek.version` for storing a value. A switch needs it only to be flipped. */
+/** Returns the level of `odradek.version` that storing a value needs. Deleting one needs none. */
 export function levelOfTopicSetting(name: string, value: string | null): number {
-  const setting = GATED.find((one) => one.name === name || one.broker === name)
-  if (setting === undefined || !value) return 0
-  const isFlipped = value.trim().toLowerCase() === String(setting.default !== 'true')
-  return setting.type !== 'BOOLEAN' || isFlipped ? setting.level : 0
+  if (value === null) return 0
+  return GATED.find((one) => one.name === name || one.broker === name)?.level ?? 0
 }

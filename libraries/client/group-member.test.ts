@@ -171,7 +171,7 @@ describe('libraries/client/group-member', () => {
       assert.equal(one.mustRejoin, true)
     })
 
-    it('uses the older assignor while members of an earlier release are present', async () => {
+    it('uses the eager assignor while some members lack the cooperative one', async () => {
       await kept()
       assert.equal(one.isCooperative, true)
       fake.group.protocolName = 'range'

@@ -21,12 +21,10 @@ import {
   ADD,
   type CANCEL,
   DECLARE,
-  ENABLE_TICK_IDS,
   ID_HEADER,
   type JobOperation,
   queueJobs,
   SCHEDULE,
-  tickIdOf,
   type UNSCHEDULE,
 } from '../../base/wire/messages/1000-queue-jobs.ts'
 import {
@@ -217,18 +215,8 @@ export class Adder {
     let attempts = 0
     return this.#retried(round, async () => {
       if (attempts++ > 0) await this.#cluster.pause(this.#random.below(CONTENTION_MS))
-      if (calls.some(({ operation }) => operation.kind === SCHEDULE && tickIdOf(operation)))
-        await this.#enableTickIds()
       return performJobs({ count: await this.#partitionCount(), send }, calls)
     })
-  }
-
-  /** An earlier broker would accept the schedule and ignore its ID, but it rejects this. */
-  async #enableTickIds(): Promise<void> {
-    const [outcome] = await this.#send(0, [{ ...BLANK, kind: ENABLE_TICK_IDS, id: '-' }])
-    if (!(outcome instanceof Error) && outcome?.existed) return
-    const text = 'a schedule with an id needs Odradek 0.3 or later on every broker'
-    throw new UserError(text, 1, { code: 'unsupported' })
   }
 
   /** Has the broker keep unfinished jobs, also in a topic that somebody else has created. */
@@ -295,7 +283,7 @@ export class Adder {
 
   #explained(cause: Error): unknown {
     if (cause instanceof ClientError && cause.code === 'unsupported') {
-      const text = 'job IDs, delays and schedules need Odradek 0.2 or later on every broker'
+      const text = 'job IDs, delays and schedules need an Odradek cluster'
       return new UserError(`${text} (${cause.message})`, 1, { code: 'unsupported', cause })
     }
     if (!hasCode(cause, [...OF_USER.keys()])) return explained(cause, this.#cluster, this.#topic)

@@ -112,16 +112,10 @@ const MAY_WRITE = 1 << 4
 /** Creates a queue's topic unless it exists. -1 is the default partition count. */
 export async function prepareQueue(cluster: Cluster, name: string, partitions: number) {
   // Compaction, if it is the broker's default, would delete jobs that have the same key.
-  const plain = { 'cleanup.policy': 'delete' }
-  if ((await cluster.any()).knows(queueJobs.key)) {
-    try {
-      return await prepareTopic(cluster, name, partitions, { ...plain, 'queue.enable': 'true' })
-    } catch (error) {
-      // During an upgrade, the controller may not know the setting yet.
-      if (!hasCode(error, [INVALID_CONFIG])) throw error
-    }
-  }
-  await prepareTopic(cluster, name, partitions, plain)
+  const configs = { 'cleanup.policy': 'delete' }
+  const isOdradek = (await cluster.any()).knows(queueJobs.key)
+  const marks = isOdradek && { 'queue.enable': 'true' }
+  await prepareTopic(cluster, name, partitions, { ...configs, ...marks })
 }
 
 /** Creates a topic unless it exists, and waits until it is known. -1 is the default count. */

@@ -10,7 +10,7 @@ import type {
   CreatedBackup,
 } from '../../base/wire/messages/backup-results.ts'
 import type { StartRequest } from '../../base/wire/messages/backups.ts'
-import { isTiered, leaderOf, RESOURCE, topicById } from '../../kafka/metadata/image/image.ts'
+import { leaderOf, topicById } from '../../kafka/metadata/image/image.ts'
 import { awaitsPromotion } from '../../kafka/metadata/image/mirror.ts'
 import { decodeRecord } from '../../kafka/metadata/image/records.ts'
 import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
@@ -68,8 +68,6 @@ export class BackupService {
   #newest:
     | { readonly epoch: number; any?: Dated | undefined; complete?: Dated | undefined }
     | undefined
-  /** The backups without a stamp that this epoch has seen. */
-  #unstamped: { readonly epoch: number; readonly ids: ReadonlySet<string> } | undefined
   #listAtMs = 0
 
   constructor(deps: BackupDeps) {
@@ -84,13 +82,11 @@ export class BackupService {
       clock,
       namespace: () => tier.namespace,
       mayDelete: () => owner.mayDelete,
-      onForeignUpload: (key, version) => owner.noteUpload(key, version).catch(supersede),
       image: () => member.quorum.image,
       expiryTimeMs: () => member.mesh.time.nowMs(),
       delayMs: () => member.settings().number('remote.log.delete.delay.ms'),
       references: () => this.#references(),
     })
-    this.#watchTiers()
   }
 
   /** The time of the newest complete backup, or undefined if this node knows none. */
@@ -116,24 +112,6 @@ export class BackupService {
   get #isListed(): boolean {
     const { controller, quorum } = this.#deps.member
     return controller.leads && this.#newest?.epoch === quorum.leaderEpoch
-  }
-
-  /** Passes the pointers that a change of the metadata removes to the sweep. */
-  #watchTiers(): void {
-    const { quorum, controller } = this.#deps.member
-    let before = quorum.image
-    quorum.onApplied((image, { removedTopics, changedConfigs }) => {
-      // Only a leader applies one batch at a time, so only its `before` has the last pointers.
-      if (controller.leads && before.epoch === image.epoch) {
-        const changed = changedConfigs.filter(({ type }) => type === RESOURCE.topic)
-        for (const { name } of [...removedTopics, ...changed]) {
-          const topic = before.topics.get(name)
-          const isKept = image.topics.get(name)?.id === topic?.id && isTiered(image, name)
-          if (topic !== undefined && !isKept) this.#sweeper.onTiersRemoved(topic)
-        }
-      } else this.#sweeper.forgetTiers()
-      before = image
-    })
   }
 
   /** Starts the work that is due. */
@@ -187,12 +165,9 @@ export class BackupService {
   }
 
   async #claim(): Promise<null> {
-    // The operator dismisses only the uploads that are known.
-    if (claimOf(this.#deps.member.quorum.image)) await this.#sweeper.survey()
     await this.#owner.takeOver()
     // The store may be another one.
     this.#newest = undefined
-    this.#unstamped = undefined
     return null
   }
 
@@ -266,7 +241,8 @@ export class BackupService {
     const epoch = member.quorum.leaderEpoch
     try {
       const own = (await listBackups(tier.bucket, tier.namespace)).filter((it) => tier.isOwn(it))
-      if (!this.#isListed) this.#newest = { epoch, any: own[0], complete: own.find(isComplete) }
+      if (!this.#isListed)
+        this.#newest = { epoch, any: own[0], complete: own.find((it) => it.isComplete) }
     } catch (error) {
       if (!(error instanceof ObjectStoreError)) throw error // The bucket remembers the failure.
     }
@@ -292,14 +268,13 @@ export class BackupService {
   async #retained(): Promise<Summary[]> {
     const { member, tier, logger } = this.#deps
     const backups = await listBackups(tier.bucket, tier.namespace)
-    await this.#checkUnstamped(backups.filter(({ stamp, error }) => !stamp && !error))
     const retentionMs = member.settings().number('backup.retention.ms')
     const nowMs = member.mesh.time.nowMs()
     if (retentionMs < 0 || nowMs === undefined) return backups
     const restoring = [...member.quorum.image.topics.values()].filter(isRestoring)
     const kept = new Set(restoring.map(({ partitions }) => partitions[0]!.restore!.backupId))
     for (const some of [backups, backups.filter((one) => tier.isOwn(one))]) {
-      const usable = some.find((one) => one.topicCount > 0 && isComplete(one))
+      const usable = some.find((one) => one.topicCount > 0 && one.isComplete)
       kept.add(some[0]?.id ?? '').add(usable?.id ?? '')
     }
     const owner = this.#owner
@@ -316,16 +291,6 @@ export class BackupService {
       } else retained.push(backup)
     }
     return retained
-  }
-
-  /** A backup of release 0.2.0 that appears while this node is the controller is another's. */
-  async #checkUnstamped(backups: readonly Summary[]): Promise<void> {
-    const epoch = this.#deps.member.quorum.leaderEpoch
-    if (!this.#owner.mayDelete) return
-    const known = this.#unstamped?.epoch === epoch ? this.#unstamped.ids : undefined
-    const foreign = backups.find(({ id }) => known?.has(id) === false)
-    if (foreign !== undefined) await this.#owner.noteUpload(summaryKey(foreign)).catch(supersede)
-    this.#unstamped = { epoch, ids: new Set([...(known ?? []), ...backups.map(({ id }) => id)]) }
   }
 
   /** Returns false if the backup stays, because it may be another cluster's or is protected. */
@@ -430,5 +395,3 @@ export class BackupService {
 function supersede(error: unknown): never {
   throw new Superseded(failureOf(error).message)
 }
-
-const isComplete = (backup: Summary): boolean => describeBackup(backup, true).isComplete

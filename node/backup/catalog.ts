@@ -10,6 +10,7 @@ import type { BackupName, TopicCopy } from '../../kafka/metadata/tier/restores.t
 import type { Stamp, Writers } from '../../kafka/metadata/tier/store-claim.ts'
 import type { Bucket } from '../../storage/tier/bucket.ts'
 import type { PartitionCopy, StoredRange } from '../../storage/tier/format.ts'
+import { completeSummary } from '../migrations/backup-summary.ts'
 
 export interface SavedOffset {
   readonly groupId: string
@@ -47,7 +48,7 @@ export interface Catalog {
   readonly records: readonly string[]
   /** What the backup leaves out. */
   readonly warnings: readonly string[]
-  /** The history of the cluster that took the backup. Release 0.2.0 does not record it. */
+  /** The history of the cluster that took the backup, if it is known. */
   readonly writers?: Writers
 }
 
@@ -57,30 +58,20 @@ export const lossWarning = (partition: string, loss: string): string =>
 export const topicOfWarning = (warning: string): string =>
   /^Partition (\S+)-\d+ /.exec(warning)?.[1] ?? ''
 
-/** The optional fields are missing in the backups of release 0.2.0. */
-export interface Summary extends Omit<Backup, 'clusterId' | 'directory' | 'isOwn' | 'isComplete'> {
-  /** The cluster's directory, which release 0.2.0 takes for its ID. */
+export interface Summary extends Omit<Backup, 'clusterId' | 'directory' | 'isOwn'> {
+  /** The cluster's directory. The name of the field is part of the stored format. */
   readonly clusterId: string
   /** The cluster's ID. */
-  readonly originId?: string
-  /** The renewal of the cluster's claim that preceded this document. */
+  readonly originId: string
+  /** The renewal of the cluster's claim that preceded this document, if it is known. */
   readonly stamp?: Stamp
-  readonly isComplete?: boolean
   /** Whether the cluster knew of another writer in its directory. */
-  readonly isContested?: boolean
+  readonly isContested: boolean
 }
 
 export function describeBackup(summary: Summary, isOwn: boolean): Backup {
-  const {
-    clusterId: directory,
-    originId,
-    stamp: _,
-    isContested: __,
-    isComplete,
-    ...others
-  } = summary
-  const states = { isOwn, isComplete: isComplete ?? summary.error === undefined }
-  return { ...others, clusterId: originId ?? directory, directory, ...states }
+  const { clusterId: directory, originId, stamp: _, isContested: __, ...others } = summary
+  return { ...others, clusterId: originId, directory, isOwn }
 }
 
 /** All clusters list their backups here, so that a new cluster can find them. */
@@ -132,13 +123,14 @@ export async function listBackups(bucket: Bucket, namespace?: string): Promise<S
   }
   const read = async (key: string): Promise<Summary[]> => {
     try {
-      return [await bucket.cachedDocument<Summary>(key)]
+      return [completeSummary(await bucket.cachedDocument<Summary>(key))]
     } catch (error) {
       if (isMissing(error)) return []
       if (!isObjectError(error)) throw error
       const [, clusterId = '', id = ''] = SUMMARY_KEY.exec(key)!
       const counts = { topicCount: 0, groupCount: 0, sizeBytes: 0, uploadedBytes: 0 }
-      return [{ id, clusterId, createdMs: timeOf(id), ...counts, error: error.message }]
+      const states = { originId: clusterId, isComplete: false, isContested: false }
+      return [{ id, clusterId, createdMs: timeOf(id), ...counts, ...states, error: error.message }]
     }
   }
   const backups: Summary[] = []

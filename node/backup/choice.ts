@@ -84,7 +84,7 @@ export async function chooseBackup(
 
 /** The topic of another cluster that outlived the first backup of this one's is not its origin. */
 function isNeighbour({ tier }: BackupDeps, backup: Summary, own: History): boolean {
-  return (backup.originId ?? backup.clusterId) !== tier.clusterId && backup.createdMs > own.oldestMs
+  return backup.originId !== tier.clusterId && backup.createdMs > own.oldestMs
 }
 
 function catalogOf({ tier }: BackupDeps, backup: Summary): Promise<Catalog> {
@@ -139,7 +139,7 @@ async function historiesOf(
   return histories
 }
 
-/** Undefined if either backup was taken by release 0.2.0, which does not record its writers. */
+/** Undefined if the history of either backup is unknown. */
 function isInHistory({ tier }: BackupDeps, { base }: History, older: Summary) {
   const { backup, catalog } = base
   if (older.clusterId !== backup.clusterId) return false

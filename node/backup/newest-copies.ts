@@ -35,7 +35,7 @@ export class NewestCopies {
       this.#loading = undefined // The next call tries again.
       return
     }
-    // A backup of release 0.2.0 may be that of a copy of the cluster, which has other records.
+    // A backup of unknown history may be that of a copy of the cluster, which has other records.
     if (catalog.writers === undefined) return
     for (const { id, partitions } of catalog.topics) {
       for (const [index, { copy, own: range }] of partitions.entries()) {

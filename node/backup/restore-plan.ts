@@ -5,7 +5,6 @@ import type { RestoredTopic, RestorePlan } from '../../base/wire/messages/backup
 import { SHARE_TOPICS, timerGroupOf } from '../../base/wire/queue/share-topics.ts'
 import { isInternalTopic, SCHEMA_REGISTRY_TOPIC } from '../../base/wire/topic-names.ts'
 import { topicLogConfig } from '../../kafka/config/topic-log-config.ts'
-import { levelFor } from '../../kafka/metadata/image/features.ts'
 import type { MetadataImage, TopicImage } from '../../kafka/metadata/image/image.ts'
 import { decodeRecord, type MetadataRecord } from '../../kafka/metadata/image/records.ts'
 import { canOpen, isAbsent, isUser } from '../../kafka/metadata/tier/restored-metadata.ts'
@@ -96,9 +95,6 @@ export async function prepareRestore(
     const sizes = { sizeBytes: sizeOf(topic), groupCount: countGroups([topic]) }
     return { name, ...source, partitions: partitions.length, replicationFactor, ...sizes, state }
   })
-  const [first] = topics.filter(({ name }) => !image.topics.has(name))
-  if (first !== undefined)
-    levelFor(image, decideRestoreTopic(view, deps, nameOf(backup), first).records)
   const saved = catalog.records.map((text) => decodeRecord(Buffer.from(text, 'base64')))
   const absent = (isWhole ? saved : timersOf(topics, saved)).filter((one) => isAbsent(image, one))
   const records = absent.filter((record) => canOpen(record, member.vault?.()))

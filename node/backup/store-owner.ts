@@ -54,7 +54,6 @@ const UNCLAIMED: StoreClaim = {
   rivalClaim: null,
   rivalUpload: null,
   dismissed: {},
-  dismissedVersion: -1,
 }
 
 export class StoreOwner {
@@ -144,18 +143,6 @@ export class StoreOwner {
     return this.#lock.run(() => this.#renew(false))
   }
 
-  /**
-   * Records an object of a copy of the cluster that makes no claim. `version` is that in the name
-   * of an upload, and keeps a dismissed upload from being reported again.
-   */
-  async noteUpload(key: string, version?: number): Promise<void> {
-    await this.#change((claim) => {
-      const known = Math.max(claim.dismissedVersion, claim.rivalUpload?.version ?? -1)
-      if (version !== undefined && version <= known) return claim
-      return { ...claim, rivalUpload: { key, version: version ?? known } }
-    })
-  }
-
   /** Whether this process made the renewal, which no copy of its disks can have done. */
   hasMade(stamp: Stamp | undefined): boolean {
     return stamp?.writerId === this.#writerId
@@ -223,7 +210,7 @@ export class StoreOwner {
       const old = claimOf(image) ?? UNCLAIMED
       const writers = writersOf(image)
       const others = found.filter((one) => !hasStamp(writers, one))
-      const dismissal = isTakeOver && dismissalOf(old, others)
+      const dismissal = isTakeOver && dismissalOf(others)
       const rival = others.find((one) => !hasStamp((dismissal || old).dismissed, one))
       const claim: StoreClaim = {
         ...old,
@@ -333,11 +320,10 @@ export class StoreOwner {
 
 const bySequence = (one: Stamp, other: Stamp): number => one.sequence - other.sequence
 
-function dismissalOf(claim: StoreClaim, others: readonly Stamp[]) {
+function dismissalOf(others: readonly Stamp[]) {
   const oldestFirst = others.toSorted(bySequence)
   return {
     dismissed: Object.fromEntries(oldestFirst.map((one) => [one.writerId, one.sequence])),
-    dismissedVersion: claim.rivalUpload?.version ?? claim.dismissedVersion,
     rivalUpload: null,
   }
 }

@@ -6,14 +6,9 @@
 import type { Logger } from '../../base/logger.ts'
 import type { Turn } from '../../base/turn.ts'
 import { partitionOf } from '../../base/wire/coordinator-partition.ts'
-import {
-  COORDINATOR_NOT_AVAILABLE,
-  NONE,
-  TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-} from '../../base/wire/errors.ts'
+import { NONE } from '../../base/wire/errors.ts'
 import type { World } from '../../base/world.ts'
 import { addPartitionsToTxn } from '../../kafka/api/24-add-partitions-to-txn.ts'
-import type { Failure } from '../../kafka/api/define.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
 import type { Admission, ControllerPort } from '../../kafka/control.ts'
 import type { Coordinator, InternalTopic } from '../../kafka/coordinator/coordinator.ts'
@@ -25,8 +20,7 @@ import type { Tables } from '../../kafka/coordinator/snapshots/table-store.ts'
 import { TRANSACTIONS_TOPIC } from '../../kafka/coordinator/transaction/records.ts'
 import { TransactionCoordinator } from '../../kafka/coordinator/transaction/transaction-coordinator.ts'
 import type { MetadataDelta } from '../../kafka/metadata/image/apply.ts'
-import { allowsTransactions, levelOfRecords } from '../../kafka/metadata/image/features.ts'
-import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
+import { levelOfRecords } from '../../kafka/metadata/image/features.ts'
 import type { AdmitState } from '../../kafka/state-budget.ts'
 import type { NodeTopics } from '../adapters/topics.ts'
 import type { ClusterMember } from '../cluster-member.ts'
@@ -61,28 +55,6 @@ export interface CoordinatorsDeps {
 
 /** The request context for AddPartitionsToTxn calls that a node makes on behalf of a client. */
 const OF_NODE = { apiVersion: addPartitionsToTxn.versions[1], connectionId: -1 }
-
-/**
- * Returns an error if the cluster's feature levels do not allow transactions. Releases without
- * transactions return the same error code, so a client gets the same result from every node during
- * an upgrade. It is also the only code that librdkafka does not retry forever.
- */
-function transactionsDisabled(
-  image: MetadataImage,
-  member: CoordinatorsDeps['member'],
-): Failure | undefined {
-  if (allowsTransactions(image, image.topics.has(TRANSACTIONS_TOPIC.name))) return undefined
-  if (member.brokerEpoch(image) < 0) {
-    // The metadata of a starting node may not have the current level yet.
-    return { errorCode: COORDINATOR_NOT_AVAILABLE, message: 'The node is still starting.' }
-  }
-  return {
-    errorCode: TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-    message:
-      'Transactions are disabled because the feature transaction.version is 0. Upgrade all ' +
-      'nodes, then run `odradek cluster finalize`.',
-  }
-}
 
 export class Coordinators {
   readonly topics: CoordinatorTopicLookup[] = []
@@ -158,7 +130,6 @@ export class Coordinators {
         return { topic: OFFSETS_TOPIC.name, partition: partitionOf(groupId, count) }
       },
       producerId: () => deps.producerIds.take(),
-      disabled: () => transactionsDisabled(partitions.image, member),
     })
     const all: readonly Coordinator[] = [
       this.groups,

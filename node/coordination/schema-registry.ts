@@ -2,7 +2,7 @@
 import type { Logger } from '../../base/logger.ts'
 import { RpcError } from '../../base/rpc.ts'
 import type { Turn } from '../../base/turn.ts'
-import { errorName, INVALID_CONFIG, NONE, UNSUPPORTED_VERSION } from '../../base/wire/errors.ts'
+import { errorName, NONE } from '../../base/wire/errors.ts'
 import type { World } from '../../base/world.ts'
 import { ANONYMOUS } from '../../kafka/client-permissions.ts'
 import type { TopicValues } from '../../kafka/config/topic-log-config.ts'
@@ -68,8 +68,6 @@ export function schemaRegistryOf(deps: {
           throw error
         },
       )
-      if ([UNSUPPORTED_VERSION, INVALID_CONFIG].includes(errorCode))
-        return 'all nodes must be upgraded first'
       return errorCode === NONE ? undefined : `${name} was not created (${errorName(errorCode)})`
     },
   })

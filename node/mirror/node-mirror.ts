@@ -102,8 +102,8 @@ export class NodeMirror implements MirrorPort {
         topics: status.topics.filter(({ name }) => isVisible(name)),
         ownTopics: status.ownTopics.filter(isVisible),
         returnedTopics: status.returnedTopics.filter(isVisible),
-        returnNotes: status.returnNotes?.filter(({ topic }) => isVisible(topic)),
-        deletedTopics: status.deletedTopics?.filter(({ name }) => isVisible(name)),
+        returnNotes: status.returnNotes.filter(({ topic }) => isVisible(topic)),
+        deletedTopics: status.deletedTopics.filter(({ name }) => isVisible(name)),
         uncopiedTopics: status.uncopiedTopics.filter(isVisible),
         anchors: status.anchors.filter(({ topic }) => isVisible(topic)),
       }

@@ -237,7 +237,7 @@ export class DelayMeter {
       onDrain() {},
       onClose(error) {
         probe.stream = undefined
-        if (error?.code === 'unsupported' || error?.code === 'denied') probe.series.abandon()
+        if (error?.code === 'denied') probe.series.abandon()
       },
     }
   }

@@ -5,13 +5,10 @@
 import { type LinkCause, RpcError, type RpcIdentity } from '../../base/rpc.ts'
 import { SUPPORTED_FEATURES } from '../../kafka/metadata/image/features.ts'
 import type { Hello } from '../../proto/generated/messages.ts'
-import { VERSION } from '../version.ts'
+import { OLDEST_PEER, VERSION } from '../version.ts'
 
 /** Supported versions of the .proto files. Raise the minimum when dropping old releases. */
 const PROTOCOL_VERSIONS: readonly [min: number, max: number] = [2, 2]
-
-/** The oldest release that can run beside this one. */
-const OLDEST_PEER = '0.3.0'
 
 export const ANY_NODE = -1
 

@@ -174,7 +174,7 @@ export class LinkReports {
     }
   }
 
-  /** The nodes that are in contact with this one, with their reports. Older releases send none. */
+  /** The nodes that are in contact with this one, with their reports if any have arrived. */
   #heard(): (readonly [nodeId: number, report: Report | undefined])[] {
     return [...this.#deps.links.values()]
       .filter((link) => link.isUp || (link.isStillSending && this.#hasInbound(link.nodeId)))

@@ -89,7 +89,7 @@ describe('node/peers/server', () => {
     const older = { ...helloOf(identityOf(3), 1), metadataVersionMin: 1, metadataVersionMax: 2 }
     for (const [other, expected] of [
       [later, /versions 7 to 9.* 2 to 2/],
-      [{ ...helloOf(identityOf(4), 1), softwareVersion: '0.2.0' }, /node 4 runs 0.2.0, .*to 0.3.0/],
+      [{ ...helloOf(identityOf(4), 1), softwareVersion: '0.6.0' }, /node 4 runs 0.6.0, .*to 0.7.0/],
       [older, /node 3 .*metadata.version 1 to 2, .*node 1/],
     ] as const) {
       const caller = new Caller()
@@ -101,7 +101,7 @@ describe('node/peers/server', () => {
     }
   })
 
-  it('sends the cause of a rejection, and a message from which older nodes can tell it', () => {
+  it('sends the cause of a rejection', () => {
     for (const [nodeId, toNodeId, expected] of [
       [3, 1, 'tls'],
       [2, 9, 'rejected'],
@@ -109,8 +109,7 @@ describe('node/peers/server', () => {
       const caller = Object.assign(new Caller(), { identity: { nodeId, clusterId: 'c' } })
       const frame = firstFrame.encode({ hello: helloOf(identityOf(2), toNodeId) })
       server.onStream(CLUSTER_PULSE, caller).onMessage(frame)
-      const { refusal, refusalCause } = firstFrame.decode(caller.sent[0]!).hello!
-      assert.equal(denialOf(refusal, '').linkCause, expected)
+      const { refusalCause } = firstFrame.decode(caller.sent[0]!).hello!
       for (const reworded of ['no', 'no certificate']) {
         assert.equal(denialOf(reworded, refusalCause).linkCause, expected)
       }

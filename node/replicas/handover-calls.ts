@@ -43,9 +43,7 @@ export class HandoverCalls {
       return handoverResponse.decode(response).isReplicated
     } catch (error) {
       if (!(error instanceof RpcError || error instanceof ProtocolError)) throw error
-      // Waiting for a release without this call would achieve nothing.
-      const isUnsupported = error instanceof RpcError && error.code === 'unsupported'
-      return isUnsupported ? partitions.map(() => true) : undefined
+      return undefined
     }
   }
 

@@ -41,10 +41,8 @@ export class RangeReads {
     } catch (error) {
       if (error instanceof ProtocolError) return noCopy('UNAVAILABLE')
       if (!(error instanceof RpcError)) throw error
-      // UNSUPPORTED makes the caller fall back to the replication stream, which also works for a
-      // batch that is too large for a call.
-      const isUnsupported = error.code === 'unsupported' || error.code === 'too-large'
-      return noCopy(isUnsupported ? 'UNSUPPORTED' : 'UNAVAILABLE')
+      // UNSUPPORTED makes the caller fall back to the replication stream.
+      return noCopy(error.code === 'too-large' ? 'UNSUPPORTED' : 'UNAVAILABLE')
     }
   }
 

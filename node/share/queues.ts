@@ -11,15 +11,12 @@ import {
   COORDINATOR_LOAD_IN_PROGRESS,
   errorName,
   INVALID_TOPIC_EXCEPTION,
-  INVALID_UPDATE_VERSION,
   MESSAGE_TOO_LARGE,
   NONE,
   NOT_LEADER_OR_FOLLOWER,
   POLICY_VIOLATION,
   REQUEST_TIMED_OUT,
-  UNSUPPORTED_VERSION,
 } from '../../base/wire/errors.ts'
-import { UPGRADE } from '../../base/wire/messages/57-update-features.ts'
 import {
   ADD,
   DECLARE,
@@ -35,7 +32,6 @@ import {
 import { SHARE_TOPICS, timerGroupOf } from '../../base/wire/queue/share-topics.ts'
 import { isInternalTopic } from '../../base/wire/topic-names.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
-import { updateFeatures } from '../../kafka/api/57-update-features.ts'
 import { settingNames } from '../../kafka/api/required-acls.ts'
 import type { Failure } from '../../kafka/api/spec.ts'
 import { type ClientPermissions, mayConfigureTopic } from '../../kafka/client-permissions.ts'
@@ -53,11 +49,6 @@ import {
 } from '../../kafka/coordinator/share/queue/queue-partition.ts'
 import { queuedBytesMax } from '../../kafka/coordinator/share/queue/records.ts'
 import { outcomeOf } from '../../kafka/gate.ts'
-import {
-  QUEUE_LEVEL,
-  RECORDS_FEATURE,
-  TICK_IDS_LEVEL,
-} from '../../kafka/metadata/image/features.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
 import { groupsByQueue, isClaimOfReader, isDenied } from '../../kafka/metadata/image/queues.ts'
 import type { QueuesPort } from '../../kafka/share-ports.ts'
@@ -77,7 +68,6 @@ export interface QueuesDeps {
 
 const ENABLE = 'queue.enable'
 const HOLD_BYTES = 'queue.retention.hold.bytes'
-const CONTROLLER_TIMEOUT_MS = 10_000
 const UPKEEP_MS_MAX = 10_000
 /** A follower deletes only what its leader has deleted. */
 const FOLLOWING: RetentionHold = { offset: 0, onHeld() {} }
@@ -191,14 +181,7 @@ export class Queues implements QueuesPort {
       )
     }
     if (operations.length === 1 && operations[0]!.kind === ENABLE_TICK_IDS) {
-      const results = [{ errorCode: NONE, existed: true, offset: -1 }]
-      return (
-        (await this.#enable(replica, permissions, TICK_IDS_LEVEL)) ?? {
-          errorCode,
-          results,
-          schedules: [],
-        }
-      )
+      return { errorCode, results: [{ errorCode, existed: true, offset: -1 }], schedules: [] }
     }
     if (!this.#isQueue(topic) && operations.some(({ kind }) => kind === REPLAY)) {
       return { errorCode: POLICY_VIOLATION, message: `Topic ${topic} is not a job queue.` }
@@ -255,33 +238,11 @@ export class Queues implements QueuesPort {
   }
 
   /** Makes sure that every later leader of the partition will look for its delayed jobs. */
-  async #enable(
-    replica: Partition,
-    permissions: ClientPermissions,
-    level = QUEUE_LEVEL,
-  ): Promise<Failure | undefined> {
-    const { partitions, controller } = this.#deps
+  async #enable(replica: Partition, permissions: ClientPermissions): Promise<Failure | undefined> {
     const { topic } = replica
-    // A cluster that was never finalized may still be below this level.
-    const hasLevel = (partitions.image.features.get(RECORDS_FEATURE) ?? 0) >= level
     const wasEnabled = this.#hasTimers(topic)
     const failure = await this.#declare(replica, permissions, true)
-    if (failure !== undefined || (hasLevel && wasEnabled)) return failure
-    if (!hasLevel) {
-      const featureUpdates = [
-        {
-          feature: RECORDS_FEATURE,
-          maxVersionLevel: level,
-          upgradeType: UPGRADE,
-          allowDowngrade: false,
-        },
-      ]
-      const request = { featureUpdates, timeoutMs: CONTROLLER_TIMEOUT_MS, validateOnly: false }
-      const { errorCode, errorMessage } = await controller.ask(updateFeatures, request)
-      if (errorCode === INVALID_UPDATE_VERSION) {
-        return { errorCode: UNSUPPORTED_VERSION, message: errorMessage ?? errorName(errorCode) }
-      }
-    }
+    if (failure !== undefined || wasEnabled) return failure
     return {
       errorCode: COORDINATOR_LOAD_IN_PROGRESS,
       message: `Topic ${topic} is becoming a queue.`,

@@ -6,15 +6,9 @@
  */
 import { isObjectError, ObjectStoreError } from '../../base/object-store.ts'
 import { Slices } from '../../base/slices.ts'
-import {
-  isTiered,
-  type MetadataImage,
-  type TopicImage,
-  topicById,
-} from '../../kafka/metadata/image/image.ts'
+import { isTiered, type MetadataImage, topicById } from '../../kafka/metadata/image/image.ts'
 import {
   historyOf,
-  isUnclaimed,
   nameIdOf,
   parseName,
   type TierPointer,
@@ -51,8 +45,6 @@ export interface BackupReferences {
 export interface SweeperDeps extends Pick<TierAccess, 'bucket' | 'clock' | 'logger'> {
   namespace(): string
   mayDelete(): boolean
-  /** Reports an upload that does not fit the history of its tier. Rejects with Superseded. */
-  onForeignUpload(key: string, version?: number): Promise<void>
   image(): MetadataImage
   expiryTimeMs(): number | undefined
   delayMs(): number
@@ -66,26 +58,10 @@ export class Sweeper {
   #sinceMs: number
   #isComplete = false
   #isRunning = false
-  /** The last pointers of the tiers that were removed and still have objects, by partition. */
-  readonly #removed = new Map<string, TierPointer>()
-
-  /** The manifests of release 0.2.0 at the last listing. */
-  #unclaimed: { keys?: ReadonlySet<string> } = {}
 
   constructor(deps: SweeperDeps) {
     this.#deps = deps
     this.#sinceMs = deps.clock.monotonicMs()
-  }
-
-  /** Remembers the pointers of a topic that was deleted, or whose tiering was turned off. */
-  onTiersRemoved({ id, partitions }: TopicImage): void {
-    for (const { index, tier } of partitions) if (tier) this.#removed.set(`${id}/${index}`, tier)
-  }
-
-  /** Called when changes may have been missed. */
-  forgetTiers(): void {
-    this.#removed.clear()
-    this.#unclaimed = {}
   }
 
   /** Sweeps if that is due. */
@@ -118,71 +94,32 @@ export class Sweeper {
   async #sweep(): Promise<void> {
     const backups = await this.#deps.references()
     for await (const [directory, names] of this.#directories()) {
-      await this.#reportForeign(directory, names)
       await this.#sweepDirectory(directory, names, backups)
     }
-  }
-
-  /** Reports all uploads of other clusters. Rejects with ObjectStoreError or Superseded. */
-  async survey(): Promise<void> {
-    for await (const directory of this.#directories()) await this.#reportForeign(...directory)
   }
 
   async *#directories(): AsyncGenerator<[directory: string, names: string[]]> {
     const { bucket, namespace } = this.#deps
     let directory = ''
     let names: string[] = []
-    const last = this.#unclaimed
-    const unclaimed = new Set<string>()
-    const emptied = new Set(this.#removed.keys())
     for await (const key of bucket.list(`${namespace()}/`)) {
-      const name = key.slice(key.lastIndexOf('/') + 1)
-      emptied.delete(key.split('/', 3).slice(1).join('/'))
-      if (isManifest(name) && isUnclaimed(name)) {
-        unclaimed.add(key)
-        const isNew = last === this.#unclaimed && last.keys?.has(key) === false
-        if (isNew) await this.#deps.onForeignUpload(key)
-      }
       const nameAt = key.lastIndexOf('/') + 1
       if (key.slice(0, nameAt) !== directory) {
         yield [directory, names]
         directory = key.slice(0, nameAt)
         names = []
       }
-      names.push(name)
+      names.push(key.slice(nameAt))
     }
-    last.keys = unclaimed
-    for (const key of emptied) this.#removed.delete(key)
     yield [directory, names]
-  }
-
-  /** A cluster of release 0.2.0 makes no claim, and shows only in its uploads. */
-  async #reportForeign(directory: string, names: readonly string[]): Promise<void> {
-    const [, topicId = '', index] = TIER_DIRECTORY.exec(directory) ?? []
-    const image = this.#deps.image()
-    const current = topicById(image, topicId)?.partitions[Number(index)]?.tier
-    const tier = current ?? this.#removed.get(`${topicId}/${index}`)
-    if (tier?.recoveryId !== (image.recoveryId ?? '')) return
-    let newest = { name: '', version: -1 }
-    const history = historyOf(tier.recoveryId)
-    await this.#eachParsed(names, (one, name) => {
-      if (one.history !== history || one.version <= newest.version) return
-      const isUnknown = isAheadOf(tier, one, name) && isUnclaimed(name)
-      if (one.version > tier.version || isUnknown) newest = { name, version: one.version }
-    })
-    if (newest.name) await this.#deps.onForeignUpload(directory + newest.name, newest.version)
-  }
-
-  #eachParsed(names: readonly string[], visit: (one: Named, name: string) => void): Promise<void> {
-    return new Slices(this.#deps.clock).each(names, (name) => {
-      const one = parseName(name)
-      if (one !== undefined) visit(one, name)
-    })
   }
 
   async #select(names: readonly string[], isWanted: (one: Named, name: string) => boolean) {
     const selected = new Set<string>()
-    await this.#eachParsed(names, (one, name) => isWanted(one, name) && selected.add(name))
+    await new Slices(this.#deps.clock).each(names, (name) => {
+      const one = parseName(name)
+      if (one !== undefined && isWanted(one, name)) selected.add(name)
+    })
     return selected
   }
 

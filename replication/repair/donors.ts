@@ -29,9 +29,7 @@ export function donorsOf(owner: Replica, deps: ReplicaDeps, nodeIds: readonly nu
 
 /**
  * Asks the leader to verify its copy of the log from `fromOffset` on. A leader that finds
- * corruption starts its own repair, and may copy records from this replica. A leader on an older
- * release does not support the request. Its copy is treated as intact, because such a leader gives
- * up leadership when it finds corruption.
+ * corruption starts its own repair, and may copy records from this replica.
  */
 export async function checkLeader(
   owner: Replica,
@@ -54,8 +52,8 @@ export async function verifyCopy(
   for (let { fromOffset } = range; fromOffset < range.toOffset; ) {
     const { state, nextOffset } = await read({ ...range, fromOffset, isVerifyOnly: true })
     if (state === 'CORRUPT' || state === 'UNPROVEN') return 'corrupt'
-    if (state === 'UNAVAILABLE' || !isWanted()) return 'unknown'
-    if (state === 'UNSUPPORTED' || state === 'ABSENT') break
+    if (state === 'UNAVAILABLE' || state === 'UNSUPPORTED' || !isWanted()) return 'unknown'
+    if (state === 'ABSENT') break
     if (nextOffset <= fromOffset) return 'unknown'
     fromOffset = nextOffset
   }

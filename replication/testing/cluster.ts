@@ -322,7 +322,7 @@ export class TestCluster {
   /** The replication throttle in bytes per second. */
   throttleRate: number | undefined
   followerRate: number | undefined
-  /** The nodes respond to range reads as a release without them does. */
+  /** The nodes respond to range reads as if the records were too large for a call. */
   isRepairUnsupported = false
   /** The end of every node's lease, in monotonic time. */
   leaseUntilMs = Number.POSITIVE_INFINITY
@@ -390,7 +390,7 @@ export class TestCluster {
 
   /** One node reads a range from another, for a repair. */
   async readRange(from: TestNode, nodeId: number, range: RangeRequest): Promise<RangeCopy> {
-    if (this.isRepairUnsupported) return noCopy('UNSUPPORTED')
+    if (this.isRepairUnsupported && !range.isVerifyOnly) return noCopy('UNSUPPORTED')
     try {
       const response = await from.peerOf(nodeId).call(RANGE_METHOD, serialize(range), 1000)
       return deserialize(response)

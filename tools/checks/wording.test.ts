@@ -14,9 +14,7 @@ const DECODERS: Readonly<Record<string, readonly [lines: number, origin: string]
   'base/real/kv.ts': [2, 'LevelDB'],
   'base/real/thread-pool.ts': [1, 'Linux'],
   'base/real/tls.ts': [2, 'OpenSSL'],
-  'base/rpc.ts': [1, 'an older node'],
   'cli/client/denials.ts': [1, "Kafka's name of an error code, which is explained where printed"],
-  'cli/client/node-health.ts': [1, 'an older node'],
   'cli/commands/groups/streams-topics.ts': [2, 'a stored topology'],
   'cli/commands/support/doctor-checks.ts': [1, 'Linux'],
   'cli/deploy/service.ts': [1, 'the code in the status of a systemd unit'],
@@ -35,10 +33,6 @@ const DECODERS: Readonly<Record<string, readonly [lines: number, origin: string]
 
 /** Words that are stored, or that a released node or command reads. They are a format. */
 const FIXED: readonly (readonly [path: string, ...phrases: string[]])[] = [
-  [
-    'base/wire/replication-factor.ts',
-    "'Topics with one replica lose their records if one disk fails.'",
-  ],
   ['cli/server/systemd.ts', "'Starting'"],
   [
     'libraries/streams/topology.ts',
@@ -87,10 +81,6 @@ const FIXED: readonly (readonly [path: string, ...phrases: string[]])[] = [
     '`of the top $',
   ],
   ['node/backup/catalog.ts', '`Partition $'],
-  ['node/peers/hello.ts', '`the certificate of node'],
-  ['node/peers/hello.ts', 'presented the certificate'],
-  ['proto/certificates.ts', "'the certificate of the peer"],
-  ['proto/certificates.ts', '`the certificate of the peer'],
 ]
 
 const NAMES =

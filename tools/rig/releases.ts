@@ -27,5 +27,7 @@ export const RELEASES: readonly Release[] = [
 
 export const PREVIOUS_RELEASE: Release = RELEASES.at(-1)!
 
-/** The releases whose nodes can run beside the current code, as in a rolling upgrade. */
-export const PEER_RELEASES: readonly Release[] = RELEASES.filter(({ format }) => format >= 5)
+/** The releases whose nodes can run beside the current code, from its `OLDEST_PEER` on. */
+export const PEER_RELEASES: readonly Release[] = RELEASES.slice(
+  RELEASES.findIndex(({ name }) => name === '0.7.0'),
+)

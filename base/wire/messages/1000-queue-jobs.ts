@@ -38,7 +38,7 @@ export const REPLAY = 8
 export const CONFIRM = 9
 /** Sets `queue.enable`, unless the topic has a value for it or the client may not. */
 export const DECLARE = 10
-/** Raises the feature level, so that every later leader will honour the IDs of ticks. */
+/** Does nothing, and responds with `existed`; see docs/internals/migrations.md#due-for-deletion. */
 export const ENABLE_TICK_IDS = 11
 
 /** The offset in the result of a FIND whose ID is that of the ticks of one of its schedules. */

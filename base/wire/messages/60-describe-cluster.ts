@@ -1,6 +1,6 @@
 // DescribeCluster, v0-2
 // v1 endpoint type (KIP-919); v2 fenced brokers (KIP-1073)
-// Tags from 10000 are Odradek extensions for health checks. Kafka and older nodes ignore them.
+// Tags from 10000 are Odradek extensions for health checks. Kafka ignores them.
 
 import { defineApiSchema } from '../api-schema.ts'
 import {

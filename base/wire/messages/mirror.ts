@@ -89,7 +89,7 @@ export type MirrorGroup = Infer<typeof group>
 export interface Mirror {
   readonly id: string
   readonly source: MirrorSource
-  /** Release 0.3.0 has only this summary of the way back, and reads it after a rollback. */
+  /** Only written; see docs/internals/migrations.md#due-for-deletion. */
   readonly back?: {
     readonly isRenumbered: boolean
     readonly isDone: boolean
@@ -143,10 +143,9 @@ export interface MirrorStatus extends Mirror {
   /** The topics that `mirror back` has begun to copy to the source. */
   readonly returnedTopics: readonly string[]
   readonly anchors: readonly Anchor[]
-  /** A controller of release 0.3.0 omits these three. */
-  readonly revoked?: readonly Revocation[] | undefined
-  readonly returnNotes?: readonly (ReturnNotes & { readonly topic: string })[] | undefined
-  readonly deletedTopics?: readonly DeletedTopic[] | undefined
+  readonly revoked: readonly Revocation[]
+  readonly returnNotes: readonly (ReturnNotes & { readonly topic: string })[]
+  readonly deletedTopics: readonly DeletedTopic[]
   /** The source's topics that this cluster lacks, if the source was checked. */
   readonly uncopiedTopics: readonly string[]
   /** Why the controller could not look up the source's end offsets. */

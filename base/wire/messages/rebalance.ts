@@ -1,7 +1,7 @@
 /**
  * Odradek's extensions to ListPartitionReassignments and AlterPartitionReassignments, with which a
- * client plans, starts, follows and cancels a rebalance. They are tagged fields, which Kafka and
- * older nodes ignore, so each response has a flag that shows that the request was understood.
+ * client plans, starts, follows and cancels a rebalance. They are tagged fields, which Kafka
+ * ignores, so each response has a flag that shows that the request was understood.
  */
 import { array, bool, type Infer, int16, int32, int64, string, struct } from '../schema.ts'
 
@@ -75,7 +75,6 @@ export const planResponse = struct(
       state: string(),
       before: load,
       after: load,
-      /** Empty if the controller's release does not report it. */
       host: string({ tag: 0 }),
     }),
   },

@@ -36,8 +36,8 @@ export function topicOverridesOf(
 
 /**
  * A client that may only write can add jobs to a topic that is no queue. This group then names the
- * topic, so that later leaders of any release look for delayed jobs, and so that a reader's later
- * claim takes effect. It never has members.
+ * topic, so that later leaders look for delayed jobs, and so that a reader's later claim
+ * takes effect. It never has members.
  */
 export const timerGroupOf = (topic: string): string => `__timers.${topic}`
 

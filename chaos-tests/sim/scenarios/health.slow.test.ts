@@ -437,40 +437,36 @@ describe('chaos-tests/sim: health findings', () => {
       },
     )
 
-    scenario(
-      'tells a single replica by its code, or by the words of an older node',
-      async (all) => {
-        await all.make('single', [1])
-        await until(all, ({ warnings }) => warnings.some(({ kind }) => kind === 'too-few-replicas'))
-        const summaryWith = async (change: object) => {
-          const found = await all.withClient((client) => {
-            const request = client.request.bind(client)
-            client.request = async (id, api, body, timeoutMs) => {
-              const response = await request(id, api, body, timeoutMs)
-              const { warnings = [] } = response as { warnings?: object[] }
-              for (const warning of warnings) Object.assign(warning, change)
-              return response
-            }
-            return healthOf(client)
-          })
-          return summaryOf(found)
-        }
-        assert.match(await summaryWith({ evidence: 'Reworded.' }), /can lose records/)
-        assert.match(await summaryWith({ risk: '' }), /can lose records/)
-        assert.match(await summaryWith({ risk: 'availability' }), /some topics cannot survive/)
-      },
-    )
+    scenario('tells a single replica by its code, whatever the wording', async (all) => {
+      await all.make('single', [1])
+      await until(all, ({ warnings }) => warnings.some(({ kind }) => kind === 'too-few-replicas'))
+      const summaryWith = async (change: object) => {
+        const found = await all.withClient((client) => {
+          const request = client.request.bind(client)
+          client.request = async (id, api, body, timeoutMs) => {
+            const response = await request(id, api, body, timeoutMs)
+            const { warnings = [] } = response as { warnings?: object[] }
+            for (const warning of warnings) Object.assign(warning, change)
+            return response
+          }
+          return healthOf(client)
+        })
+        return summaryOf(found)
+      }
+      assert.match(await summaryWith({ evidence: 'Reworded.' }), /can lose records/)
+      assert.match(await summaryWith({ risk: 'availability' }), /some topics cannot survive/)
+    })
 
-    scenario('names an older node, and does not block a rolling upgrade', async (all) => {
+    scenario('names a broker without the health API, and stays healthy', async (all) => {
       const found = await all.withClient((client) => {
         const request = client.request.bind(client)
-        // An older release skips the tagged field that it does not know.
+        // Kafka skips the tagged field that it does not know.
         client.request = (id, api, body, timeoutMs) => {
-          const isOld = id === 2 && api.key === describeCluster.key
+          const isKafka = id === 2 && api.key === describeCluster.key
           return request(
             id,
             api,
-            isOld ? Object.assign({}, body, { includeHealth: false }) : body,
+            isKafka ? Object.assign({}, body, { includeHealth: false }) : body,
             timeoutMs,
           )
         }

@@ -101,20 +101,6 @@ describe('chaos-tests/sim/scenarios/store-copies', () => {
       await assert.rejects(neighbour.wait(restore), /Pass the ID/)
     }))
 
-  it('takes a manifest of release 0.2.0 that appears between two sweeps for a rival', () =>
-    BackedUp.play('late manifest', async (one) => {
-      await one.create('tiered')
-      await one.send('tiered', 'a')
-      await one.untilOnlyTiered()
-      await one.runFor(SWEPT_MS)
-      const key = one.keys(/\.manifest$/)[0]!
-      one.bucket.objects.set(key.replace('-c1a1', '-0000'), Buffer.alloc(0))
-      await one.all.until('health reports it', () => one.findings.includes(CONTESTED))
-      await claim(one)
-      await one.runFor(SWEPT_MS)
-      assert.deepEqual(one.findings, [])
-    }))
-
   it('dismisses all uploads of a clone with one claim', () =>
     BackedUp.play('one claim', async (one) => {
       const names = ['a', 'b', 'c']
@@ -132,40 +118,6 @@ describe('chaos-tests/sim/scenarios/store-copies', () => {
       await one.runFor(SWEPT_MS)
       assert.deepEqual(one.findings, [])
     }))
-
-  for (const change of ['nothing', 'the topic', 'the tier']) {
-    it(`keeps the uploads of an original that makes no claim, if the clone deletes ${change}`, () =>
-      BackedUp.play(`no claim ${change}`, async (one) => {
-        const { objects } = one.bucket
-        await one.create('tiered')
-        await one.send('tiered', 'a')
-        await one.untilOnlyTiered()
-        const start = one.twin('clone')
-        const before = new Map(objects)
-        await one.send('tiered', 'b')
-        await one.untilOnlyTiered()
-        one.all.kill(1, 2, 3)
-        await one.runFor(100)
-        // Release 0.2.0 would have written no renewals, and other names.
-        const added = [...objects].filter(([key]) => !before.has(key) && /-c1a1/.test(key))
-        objects.clear()
-        for (const [key, bytes] of before) objects.set(key, bytes)
-        for (const [key, bytes] of added) {
-          const oldKey = key.replace('-c1a1', '-0000')
-          const document = decodeDocument(key, bytes)
-          objects.set(oldKey, document === undefined ? bytes : encodeDocument(oldKey, document))
-        }
-        const records = one.keys(/\.(log|meta)$/)
-        const clone = await start()
-        if (change === 'the topic') await clone.wait(clone.admin.deleteTopics(['tiered']))
-        const off = { 'remote.storage.enable': false, 'remote.log.delete.on.disable': true }
-        if (change === 'the tier')
-          await clone.wait(clone.admin.alterConfigs({ topic: 'tiered' }, off))
-        await one.runFor(SWEPT_MS)
-        assert.deepEqual(clone.findings, [CONTESTED])
-        assert.deepEqual(one.keys(/\.(log|meta)$/), records)
-      }))
-  }
 
   it("moves out of another cluster's directory when it is told to claim that store", () =>
     BackedUp.play('late store', async (one) => {

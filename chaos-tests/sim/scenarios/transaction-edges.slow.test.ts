@@ -13,7 +13,6 @@ import {
   NOT_LEADER_OR_FOLLOWER,
   OPERATION_NOT_ATTEMPTED,
   TOPIC_AUTHORIZATION_FAILED,
-  TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
 } from '../../../base/wire/errors.ts'
 import { produce } from '../../../base/wire/messages/00-produce.ts'
 import { findCoordinator } from '../../../base/wire/messages/10-find-coordinator.ts'
@@ -24,11 +23,7 @@ import { addOffsetsToTxn } from '../../../base/wire/messages/25-add-offsets-to-t
 import { endTxn } from '../../../base/wire/messages/26-end-txn.ts'
 import { txnOffsetCommit } from '../../../base/wire/messages/28-txn-offset-commit.ts'
 import { incrementalAlterConfigs } from '../../../base/wire/messages/44-incremental-alter-configs.ts'
-import {
-  SAFE_DOWNGRADE,
-  UPGRADE,
-  updateFeatures,
-} from '../../../base/wire/messages/57-update-features.ts'
+import { SAFE_DOWNGRADE, updateFeatures } from '../../../base/wire/messages/57-update-features.ts'
 import type { Struct, Written } from '../../../base/wire/schema.ts'
 import type { BrokerConnection } from '../../../libraries/client/connection.ts'
 import { TRANSACTION_KEY } from '../../../libraries/client/coordinator.ts'
@@ -323,25 +318,17 @@ describe('chaos-tests/sim: edge cases of transactions', () => {
       }))
   }
 
-  it('transactions start only once transaction.version is finalized', () =>
+  it('transactions start at transaction.version 0, as in Kafka', () =>
     play('feature level', async (all) => {
-      const setLevel = async (maxVersionLevel: number, upgradeType: number) => {
-        const featureUpdates = [{ feature: 'transaction.version', maxVersionLevel, upgradeType }]
-        const body = { timeoutMs: TIMEOUT_MS, featureUpdates, validateOnly: false }
-        const response = await all.withClient((one) => one.request(undefined, updateFeatures, body))
-        assert.equal(response.errorCode, NONE)
-      }
-      const early = new RawProducer(all)
-      const connection = await early.connect(1)
-      await setLevel(0, SAFE_DOWNGRADE)
-      for (const request of ['find', 'init', 'addOffsets'] as const) {
-        assert.equal(await early[request](connection), TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
-      }
+      const featureUpdates = [
+        { feature: 'transaction.version', maxVersionLevel: 0, upgradeType: SAFE_DOWNGRADE },
+      ]
+      const body = { timeoutMs: TIMEOUT_MS, featureUpdates, validateOnly: false }
+      const response = await all.withClient((one) => one.request(undefined, updateFeatures, body))
+      assert.equal(response.errorCode, NONE)
       assert.equal(all.image!.topics.has(STATE_TOPIC), false)
-      await setLevel(1, UPGRADE)
       const [producer, first] = await RawProducer.start(all)
-      await setLevel(0, SAFE_DOWNGRADE)
-      assert.equal(await producer.add(first), NONE, 'a cluster that uses them keeps them')
+      assert.equal(await producer.add(first), NONE)
     }))
 
   it('producer IDs expire on time when the expiration is lowered at runtime', () =>

@@ -246,7 +246,7 @@ function groupTests(): void {
     await all.says(1, /queue.id_held_by_group.*old/)
   })
 
-  scenario("gives a worker of an earlier release its group's attempts", async (all) => {
+  scenario("gives a plain share consumer its group's attempts", async (all) => {
     const q = await SimQueue.open(all)
     await (await q.work({ group: 'workers', attempts: 1, backoff: 0 }, () => {})).close()
     await configure(all, { 'share.delivery.count.limit': '4' })
@@ -461,14 +461,6 @@ function accessTests(): void {
     await assert.rejects(all.ask(q.inspect().schedules()), /ACL|AUTHORIZATION/)
   }
   scenario('needs Write to change jobs, and Describe to see them', acls, { settings: ACLS })
-
-  const level = async (all: Operated) => {
-    const q = await SimQueue.open(all)
-    await grant(all, ['cluster', 'kafka-cluster', 'clusterAction', 'allow'])
-    await all.ask(q.add('job', { id: 'a' }))
-    assert.ok(all.image!.features.get('odradek.version')! >= 4)
-  }
-  scenario('raises the level that release 0.2.0 needs for job IDs', level, { settings: ACLS })
 
   scenario('applies the produce quota to delayed jobs', async (all) => {
     const q = await SimQueue.open(all)

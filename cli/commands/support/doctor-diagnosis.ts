@@ -26,8 +26,9 @@ export async function diagnosisFindings(options: DiagnosisOptions): Promise<Find
   const problems: string[] = []
   for (const node of options.nodes) {
     const result = await ask(node, options)
-    if (typeof result !== 'string') return rowsOf(result)
-    problems.push(`${node.host} ${result}`)
+    if (typeof result === 'string') problems.push(`${node.host} ${result}`)
+    else if (result.verdict && Array.isArray(result.findings)) return rowsOf(result)
+    else problems.push(`${node.host} is not a node of a supported release`)
   }
   const says = [...problems, "pass a node's http.address with --http"].join('; ')
   return [finding(CHECK, options.isRequired ? 'fail' : 'warn', `not checked: ${says}`)]
@@ -69,13 +70,12 @@ async function ask(node: URL, options: DiagnosisOptions): Promise<Findings | str
   if (requiresLogin) session = await get<Session>('session')
   if (typeof session === 'string') return session
   if (!isOwn(session.clusterId)) return 'belongs to another cluster'
-  return typeof found === 'string' || Array.isArray(found.findings) ? found : 'is not a node'
+  return found
 }
 
 function rowsOf(all: Findings): Finding[] {
   const { findings, unknown } = all
-  // Nodes up to 0.6.0 send no verdict.
-  const { status, summary } = all.verdict ?? verdictOf(findings)
+  const { status, summary } = all.verdict
   const rows = findings.filter(({ causeNode }) => causeNode === undefined).flatMap(withConsequences)
   const worst = rows.some(({ verdict }) => verdict === 'fail') ? 'fail' : 'warn'
   if (status !== 'healthy') rows.unshift(finding(CHECK, worst, `the cluster is ${summary}`))

@@ -36,7 +36,6 @@ export function addRestoreCommand(topic: Command): void {
   withSharedOptions(
     topic
       .command('append <directory>')
-      .alias('restore')
       .summary('Append the records of a partition directory, at new offsets')
       .description(
         'Append the records of a quarantined or copied partition directory to a topic. They get ' +

@@ -48,7 +48,7 @@ import type {
   ListTransactionsRequest,
   ListTransactionsResponse,
 } from '../../../base/wire/messages/66-list-transactions.ts'
-import type { Failure, RequestContext } from '../../api/define.ts'
+import type { RequestContext } from '../../api/define.ts'
 import type { Admission, TransactionsPort } from '../../control.ts'
 import type { AdmitState } from '../../state-budget.ts'
 import { type Coordinator, type CoordinatorTopic, findCoordinators } from '../coordinator.ts'
@@ -109,8 +109,6 @@ export interface TransactionCoordinatorDeps {
   ): Promise<{ readonly topic: string; readonly partition: number } | undefined>
   /** Allocates an unused producer ID. Returns undefined if none is available now. */
   producerId(): Promise<number | undefined>
-  /** Returns the error for new transactions while the cluster's feature levels rule them out. */
-  disabled?(): Failure | undefined
   /** Without these two, the state has no limit. */
   readonly admitState?: AdmitState
   readonly heapShortage?: HeapShortage
@@ -196,12 +194,6 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     { listener }: RequestContext,
     { coordinatorKeys }: FindCoordinatorRequest,
   ): Promise<FindCoordinatorResponse> {
-    const disabled = this.#deps.disabled?.()
-    if (disabled !== undefined) {
-      const { errorCode, message: errorMessage } = disabled
-      const nowhere = { nodeId: -1, host: '', port: -1, errorCode, errorMessage }
-      return { ...nowhere, coordinators: coordinatorKeys.map((key) => ({ key, ...nowhere })) }
-    }
     return findCoordinators(this.#deps.stateTopic, coordinatorKeys, listener)
   }
 
@@ -210,8 +202,6 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     request: InitProducerIdRequest & { readonly transactionalId: string },
   ): Promise<InitProducerIdResponse> {
     const { transactionalId, transactionTimeoutMs, producerId, producerEpoch } = request
-    const disabled = this.#deps.disabled?.()
-    if (disabled !== undefined) return errorResult(disabled.errorCode)
     if (!fitsInRecord(transactionalId)) return errorResult(INVALID_REQUEST)
     if (transactionTimeoutMs <= 0 || transactionTimeoutMs > this.#deps.options.timeoutMaxMs) {
       return errorResult(INVALID_TRANSACTION_TIMEOUT)
@@ -238,8 +228,6 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     request: AddedTransaction,
   ): Promise<number> {
     const { transactionalId, producerId, producerEpoch, verifyOnly, topics } = request
-    const disabled = this.#deps.disabled?.()
-    if (disabled !== undefined) return disabled.errorCode
     const { apiVersion } = context
     const isOfBroker = apiVersion >= BROKERS_SINCE
     const producer = { transactionalId, producerId, producerEpoch }
@@ -261,8 +249,6 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     { transactionalId, producerId, producerEpoch, groupId }: AddOffsetsToTxnRequest,
   ): Promise<number> {
     if (transactionalId === '') return INVALID_REQUEST
-    const disabled = this.#deps.disabled?.()
-    if (disabled !== undefined) return disabled.errorCode
     const place = await this.#deps.offsetsOf(groupId)
     if (place === undefined) return COORDINATOR_NOT_AVAILABLE
     const claim = this.#guarded({ transactionalId, producerId, producerEpoch }, context)

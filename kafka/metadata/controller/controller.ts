@@ -67,7 +67,6 @@ import type { Settings } from '../../config/settings.ts'
 import type { AuthorizerPort, Caller, ControllerPort } from '../../control.ts'
 import { pass } from '../../gate.ts'
 import type { StateBudget } from '../../state-budget.ts'
-import { Unavailable } from '../../unavailable.ts'
 import { BrokerSessions } from '../brokers/broker-sessions.ts'
 import { decideDiskGeneration } from '../brokers/broker-states.ts'
 import { Demoter } from '../brokers/demoter.ts'
@@ -172,6 +171,8 @@ export interface ControllerDeps extends ObserverDeps {
   /** See `BrokerSessionsDeps.busyTopics`. */
   busyTopics?(): Iterable<string>
   readonly internalReplicas?: PlanningContext['internalReplicas']
+  /** Migrates the stored metadata. It runs after each election, and again if it rejects. */
+  migrate?(controller: Controller): Promise<void>
 }
 
 /** Minimum interval between log lines about failed writes, such as on a full disk. */
@@ -212,6 +213,7 @@ export class Controller implements ControllerPort {
   /** The nodes that were last logged as lacking the encryption key. */
   #awaitingKey = ''
   #errorLoggedAtMs = Number.NEGATIVE_INFINITY
+  #isMigrationDue = false
 
   constructor(deps: ControllerDeps) {
     const { quorum, clock, logger, vault, announceHandovers: announce } = deps
@@ -592,6 +594,7 @@ export class Controller implements ControllerPort {
       epoch: quorum.leaderEpoch,
     })
     this.#bootstrap()
+    this.#migrate()
     void this.#createFirstUsers()
     this.#checkedAtMs = clock.monotonicMs()
     this.#balancedAtMs = this.#checkedAtMs
@@ -609,9 +612,17 @@ export class Controller implements ControllerPort {
       .catch((error: unknown) => this.#onError(error))
   }
 
+  #migrate(): void {
+    this.#isMigrationDue = false
+    this.#deps.migrate?.(this).catch((error: unknown) => {
+      this.#isMigrationDue = true
+      this.#onError(error)
+    })
+  }
+
   /**
    * Creates the users in `sasl.first.users` once all voters have registered. Only then does the
-   * controller know whether they can all read user records.
+   * controller know whether they all have the key that encrypts the credentials.
    */
   async #createFirstUsers(): Promise<void> {
     const { quorum, random, firstUsers = [] } = this.#deps
@@ -619,14 +630,7 @@ export class Controller implements ControllerPort {
     if (firstUsers.length === 0 || quorum.image.users.size > 0 || !isEachKnown) return
     await this.#decisions
       .add((view) => ({ records: firstUserRecords(view, firstUsers, random), result: undefined }))
-      .catch((error: unknown) => {
-        if (!(error instanceof Unavailable)) return this.#onError(error)
-        const message = 'Cannot create the users in sasl.first.users yet'
-        this.#deps.logger.warn(message, {
-          event: 'controller.first_users_delayed',
-          reason: error.message,
-        })
-      })
+      .catch((error: unknown) => this.#onError(error))
   }
 
   #end(): void {
@@ -650,6 +654,7 @@ export class Controller implements ControllerPort {
     if (!this.#decisions.leads) return
     // Bootstrap the cluster again if the first attempt failed, for example on a full disk.
     if (this.#deps.quorum.image.clusterId === undefined) this.#bootstrap()
+    if (this.#isMigrationDue) this.#migrate()
     this.#sessions.check()
     this.#demoter.check().catch((error: unknown) => this.#onError(error))
     this.#recovered.check().catch((error: unknown) => this.#onError(error))

@@ -11,7 +11,7 @@ import { INVALID_REQUEST } from '../../../base/wire/errors.ts'
 import type { Settings } from '../../config/settings.ts'
 import { Unavailable } from '../../unavailable.ts'
 import { replay } from '../image/apply.ts'
-import { levelFor } from '../image/features.ts'
+import { requireFinalized } from '../image/features.ts'
 import type { MetadataImage } from '../image/image.ts'
 import type { MetadataRecord } from '../image/records.ts'
 import {
@@ -89,7 +89,7 @@ export class Decisions {
    * decisions go to the front of the queue.
    *
    * Rejects with NotLeaderError, a storage error or whatever `decide` throws. Rejects with
-   * Unavailable if the records exceed the size limit or some node could not read them.
+   * Unavailable if the records exceed the size limit or need a level that is not finalized.
    */
   add<T>(decide: (view: View) => Decision<T>, isUrgent = false): Promise<T> {
     if (!this.leads) return Promise.reject(notLeading())
@@ -150,9 +150,8 @@ export class Decisions {
           postponed.then(() => this.#enqueue(waiting), waiting.reject)
           continue
         }
-        const sealed = this.#sealed(decision.records)
-        const level = levelFor(image, sealed)
-        const decided = level === undefined ? sealed : [...sealed, level]
+        const decided = this.#sealed(decision.records)
+        requireFinalized(image, decided)
         taken.push({ waiting, result: decision.result })
         for (const record of decided) records.push(record)
         if (decided.length > 0 && this.#waiting.length > 0) {

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { PROBATION_MS, PROBATION_MS_MAX, RELAPSE_MS } from '../../../base/timings.ts'
-import { storedState } from '../image/cluster-state.ts'
 import type { Demotion } from '../image/demoted-nodes.ts'
 import { failuresOf, observationsOf, type Scene } from '../testing/observations.ts'
 import { fittestController, type History, judgeDemotions } from './demotion.ts'
@@ -72,11 +71,6 @@ describe('kafka/metadata/fitness/demotion', () => {
     assert.deepEqual(judge({ disksMs: { 2: 500 } }).demotions.get(2), SLOW)
     const scene = { nodes: 5, lasting: '2>4 3>2', disksMs: { 2: 500 } }
     assert.deepEqual(judge(scene).demotions.get(2), CUT)
-  })
-
-  it('stores a failed link with the fields that earlier releases read', () => {
-    const stored = JSON.parse(storedState(observationsOf(cut).image, 'demoted').get('2')!)
-    assert.deepEqual(stored, { ...CUT, where: '3', delayMs: 2000, peerMs: 0 })
   })
 
   it('trusts a node once it has been known to be well for its whole probation', () => {

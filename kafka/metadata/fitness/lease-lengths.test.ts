@@ -21,8 +21,8 @@ describe('kafka/metadata/fitness/lease-lengths', () => {
     assert.equal(longestOf(9000, 500, 500), ELECTION_MS)
   })
 
-  it('allows for releases that declare no length', () => {
-    assert.equal(longestOf(9000, 1200, 0), 9000)
+  it('assumes a length for a stored registration that declares none', () => {
+    assert.equal(longestOf(9000, 1200, 0), 1500)
     assert.equal(longestOf(0, 9000, 9000), 1500)
   })
 })

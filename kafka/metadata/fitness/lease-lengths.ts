@@ -1,7 +1,7 @@
 /**
  * A broker declares in its registration the longest lease that it will use (decision 4). Whoever
  * must outwait a lease that another node has granted reads that length, so the nodes' settings may
- * differ. It is stored as a feature that is never finalized, which earlier releases keep unread.
+ * differ. It is stored as a feature that is never finalized.
  */
 
 import { ELECTION_MS } from '../../../base/timings.ts'
@@ -19,15 +19,15 @@ export function leaseFeature(leaseMs: number): FeatureRange {
   return { name: FEATURE, minVersion: 0, maxVersion }
 }
 
-/** `assumedMs` applies to a broker of a release that declares no length. */
+/** `assumedMs` applies to a stored registration that declares no length. */
 function leaseMsOf(broker: BrokerImage, assumedMs: number): number {
   return rangeOf(broker, FEATURE)[1] * MS_PER_LEVEL || assumedMs
 }
 
-/** A grantor limits a lease to its own length, unless its release declares none. */
+/** A grantor limits a lease to its own length. */
 export function grantableLeaseMs(image: MetadataImage, to: BrokerImage, assumedMs: number): number {
   const limitsMs = [...image.brokers.values()].map((grantor) =>
-    grantor.id === to.id ? ELECTION_MS : leaseMsOf(grantor, LEASE_MS_MAX),
+    grantor.id === to.id ? ELECTION_MS : leaseMsOf(grantor, assumedMs),
   )
   return Math.min(leaseMsOf(to, assumedMs), Math.max(...limitsMs))
 }

@@ -50,17 +50,10 @@ export function demotedNodes(image: MetadataImage): Demotions {
 
 /** Returns the records that replace all demotions. */
 export function demotionRecords(image: MetadataImage, demotions: Demotions): MetadataRecord[] {
-  const values = [...demotions].map(([id, one]) => [String(id), encode(id, one)] as const)
+  const values = [...demotions].map(([id, one]) => [String(id), JSON.stringify(one)] as const)
   return stateRecords(image, RESOURCE, new Map(values))
 }
 
 export function otherEnd({ from, to }: LinkFailure, nodeId: number): number {
   return from === nodeId ? to : from
-}
-
-/** Earlier releases expect a delay, so a failed link is also stored as a link that hangs. */
-function encode(nodeId: number, demotion: Demotion): string {
-  if (demotion.failure === undefined) return JSON.stringify(demotion)
-  const where = String(otherEnd(demotion.failure, nodeId))
-  return JSON.stringify({ ...demotion, where, delayMs: 2000, peerMs: 0 })
 }

@@ -45,7 +45,7 @@ export function awaitsPromotion(topic: TopicImage | undefined): boolean {
 
 /**
  * Has the roles by topic ID, the `ReturnNotes` by `ID:note`, and the deleted topics by `:name`.
- * They share one resource, because every release clears it when the mirror is deleted.
+ * They share one resource, which is cleared when the mirror is deleted.
  */
 export const topicRoles = (image: MetadataImage): ConfigOverrides =>
   overridesOf(image, MIRROR_RESOURCE, 'topics')
@@ -105,7 +105,7 @@ export function revocationRecords(
     .map((name) => record(name, 'mirror', isKept ? mirror.id : null))
 }
 
-/** Release 0.3.0 does not delete these with the mirror, so they carry its ID. */
+/** Revocations can outlive their mirror, so they carry its ID. */
 export function revocationsOf(image: MetadataImage, mirrorId: string): Revocation[] {
   const prefix = configKey(MIRROR_RESOURCE, REVOKED)
   return [...image.configs.entries()]

@@ -4,7 +4,7 @@
  * A group's settings can make two claims on a topic: that retention keeps its unfinished records,
  * and that it gets no new partitions while the group orders it by key. The controller marks a claim
  * as denied if its author may not change the topic. The marks are a config resource of a type that
- * no client can name, which a release that does not know the type keeps and ignores.
+ * no client can name.
  */
 import { SHARE_TOPICS, shareTopicsOf, timerGroupOf } from '../../../base/wire/queue/share-topics.ts'
 import { isQueue, QUEUE_ENABLE } from '../../config/topic-log-config.ts'
@@ -80,15 +80,4 @@ export function orderingGroupOf(image: MetadataImage, topic: string): string | u
       claimsOf(group, overridesOf(image, RESOURCE.group, group)).has(claim) &&
       !isDenied(image, group, claim),
   )
-}
-
-/** Whether a setting pauses a share group or limits its rate. */
-export function limitsDelivery(setting: {
-  readonly name: string | undefined
-  readonly value: string | null
-}): boolean {
-  const value = setting.value?.trim().toLowerCase()
-  if (setting.name === 'share.paused') return value === 'true'
-  if (setting.name === 'share.rate.limit.records') return Number(value) > 0
-  return setting.name === SHARE_TOPICS && shareTopicsOf(setting.value).some(limitsDelivery)
 }

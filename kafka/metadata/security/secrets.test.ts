@@ -76,7 +76,6 @@ describe('kafka/metadata/security/secrets', () => {
     assert.ok(!disk.includes(secretsIn(fixture.image, vault).login!))
     const { users, setting } = secretsIn(fixture.image, vault)
     assert.deepEqual({ users, setting }, { users: expected.users, setting: PASSWORD })
-    assert.equal(fixture.image.features.get('odradek.version'), 3)
     // Nothing can be decrypted without the key.
     const none = { users: [undefined, undefined, undefined], login: undefined, setting: undefined }
     assert.deepEqual(secretsIn(fixture.image), none)
@@ -119,15 +118,5 @@ describe('kafka/metadata/security/secrets', () => {
     await fixture.join(4, { keyIds: undefined })
     await change(fixture)
     assert.ok(!stored(fixture.image).includes(PASSWORD))
-  })
-
-  it('are encrypted only when every node can decrypt them', async () => {
-    const vault = new Vault(keyOf(1))
-    const fixture = await ControllerFixture.start({ brokers: 2, vault: () => vault })
-    const [, two] = [...fixture.image.brokers.values()]
-    const old = { ...two!, features: [] }
-    const brokers = new Map([...fixture.image.brokers, [old.id, old]])
-    fixture.quorum.image = { ...fixture.image, brokers }
-    await assert.rejects(change(fixture), { errorCode: 35, message: /^Node 2 runs a release/ })
   })
 })

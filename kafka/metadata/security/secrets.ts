@@ -40,10 +40,7 @@ const isPassword = (name: string) =>
 const isEncryptedPassword = ([name, value]: readonly [string, string]) =>
   isPassword(name) && isSealed(ofText(value))
 
-/**
- * A broker announces each of its keys as a supported feature in its registration, which earlier
- * releases store without interpreting it. The feature is never finalized.
- */
+/** A broker announces each of its keys as a supported feature, which is never finalized. */
 export const keyFeature = (keyId: string) => ({
   name: `odradek.secrets.key.${keyId}`,
   minVersion: 0,
@@ -114,7 +111,7 @@ export function sealRecord(record: MetadataRecord, vault: Vault): MetadataRecord
   }
 }
 
-/** Detects an encrypted secret, which older releases would mistake for plaintext. */
+/** Whether the record has an encrypted secret. */
 export function hasSealed(record: MetadataRecord): boolean {
   if (record.type === 'UserScramCredentialRecord') return isSealed(record.storedKey)
   const text =

@@ -13,7 +13,7 @@ import { loadSettings } from '../../config/load.ts'
 import type { Settings } from '../../config/settings.ts'
 import type { AuthorizerPort } from '../../control.ts'
 import { type Registration, registrationRequest } from '../brokers/broker-registrations.ts'
-import { Controller } from '../controller/controller.ts'
+import { Controller, type ControllerDeps } from '../controller/controller.ts'
 import type { PartitionImage } from '../image/image.ts'
 import type { AskLogEnds } from '../partitions/recovered-partitions.ts'
 import { MemoryQuorum } from './memory-quorum.ts'
@@ -42,6 +42,7 @@ export interface FixtureOptions {
   readonly logger?: Logger
   readonly authorizer?: AuthorizerPort
   readonly vault?: () => Vault
+  readonly migrate?: ControllerDeps['migrate']
 }
 
 export class ControllerFixture {
@@ -76,6 +77,7 @@ export class ControllerFixture {
       },
       authorizer: options.authorizer,
       vault: options.vault,
+      ...(options.migrate && { migrate: options.migrate }),
       ...(options.askLogEnds && { askLogEnds: options.askLogEnds }),
     })
   }

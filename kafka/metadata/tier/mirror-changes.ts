@@ -191,7 +191,7 @@ export function decideReturn(
     return [roleRecord(topic.id, 'returned'), ...notes]
   }
   if (topics.length === 0 && mirror.back === undefined) return changed([])
-  // This flag applies to the topics that have no note of their own.
+  // The summary keeps the numbering of the first run.
   const { isRenumbered } = mirror.back ?? back
   return changed([
     mirrorRecord({ ...mirror, back: { ...back, isRenumbered } }),

@@ -42,10 +42,10 @@ export interface StoreClaim {
   readonly isEstablished: boolean
   /** The key of an object that shows another writer, or null. */
   readonly rivalClaim: string | null
-  readonly rivalUpload: { readonly key: string; readonly version: number } | null
-  /** The other writers, and the versions of their uploads, that the operator has declared gone. */
+  /** Nothing sets this, but a stored one counts as a rival until an operator claims the store. */
+  readonly rivalUpload: { readonly key: string } | null
+  /** The other writers that the operator has declared gone. */
   readonly dismissed: Writers
-  readonly dismissedVersion: number
   /** Since `sinceMs`, the backups of earlier writers from before `cutoffMs` have been expired. */
   readonly expiry?: { readonly cutoffMs: number; readonly sinceMs: number }
 }
@@ -62,12 +62,6 @@ export function claimOf(image: MetadataImage): StoreClaim | undefined {
 /** The cluster's directory in the store, if that is not named after the cluster ID. */
 export const namespaceOf = (image: MetadataImage): string | undefined =>
   overridesOf(image, RESOURCE_TYPE, 'claim').get('namespace')
-
-/** Release 0.2.0 would ignore this record, and write to the directory of another cluster. */
-export const setsNamespace = (record: MetadataRecord): boolean =>
-  record.type === 'ConfigRecord' &&
-  record.resourceType === RESOURCE_TYPE &&
-  record.name === 'namespace'
 
 export function writersOf(image: MetadataImage): Writers {
   const entries = [...overridesOf(image, RESOURCE_TYPE, 'writers')]

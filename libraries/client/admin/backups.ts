@@ -64,15 +64,8 @@ async function runJob<T>(
   }
 }
 
-export async function listBackups(requests: AdminRequests): Promise<BackupList> {
-  const list = await describe<BackupList>(requests, '')
-  // A controller of release 0.2.0 omits these fields.
-  const backups = list.backups.map((backup) => {
-    const { clusterId, error } = backup
-    const states = { isOwn: clusterId === list.clusterId, isComplete: error === undefined }
-    return { ...states, ...backup, directory: backup.directory ?? clusterId }
-  })
-  return { ...list, directory: list.directory ?? list.clusterId, backups }
+export function listBackups(requests: AdminRequests): Promise<BackupList> {
+  return describe<BackupList>(requests, '')
 }
 
 /** Makes the cluster accept its store as it is, and declares that other writers in it are gone. */
@@ -108,13 +101,5 @@ export async function restoreBackup(
   }))
   const fields = { kind: 'restore', backupId, topics, targetName, configs }
   const plan = await start<RestorePlan>(requests, { ...fields, validateOnly: true })
-  const isRenamed = targetName === '' || plan.topics.every(({ name }) => name === targetName)
-  if (!isRenamed || (configs.length > 0 && plan.configs === undefined)) {
-    throw new UserError(
-      'a restore with another name or other settings needs release 0.3.0 on all nodes',
-      1,
-      { code: 'unsupported' },
-    )
-  }
   return dryRun ? plan : runJob(requests, { ...fields, backupId: plan.backup.id }, options)
 }

@@ -24,11 +24,9 @@ export type Goal = Pick<RebalancePlanRequest, 'leavingNodes' | 'joiningNodes'> &
 
 function supported<T extends { readonly isSupported: boolean }>(response: T): T {
   if (response.isSupported) return response
-  throw new UserError(
-    'the controller runs a release that cannot rebalance; upgrade all nodes first',
-    1,
-    { code: 'unsupported' },
-  )
+  throw new UserError('the cluster cannot plan a rebalance, because it does not run Odradek', 1, {
+    code: 'unsupported',
+  })
 }
 
 /** Changes nothing. Throws UserError if the goal cannot be reached. */

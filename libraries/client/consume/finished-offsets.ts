@@ -18,8 +18,8 @@ export interface FinishedOffsets {
 const METADATA_BYTES_MAX = 4096
 const PREFIX = 'odradek.finished='
 /**
- * Earlier releases parse all that follows the prefix of `FirstCounts` as one number, and can skip
- * an added partition if that fails. A fraction this small leaves the number unchanged.
+ * Separates the list from the metadata of `FirstCounts`. It is a fraction so small that the whole
+ * still parses as the same number.
  */
 const FRACTION = `.${'0'.repeat(20)}`
 const LIST = /^odradek\.(?:finished=|.*\.0{20})(\d+)$/

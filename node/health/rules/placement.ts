@@ -5,7 +5,6 @@
 
 import { groupBy } from '../../../base/group-by.ts'
 import { commandOf } from '../../../base/shell-command.ts'
-import { SINGLE_REPLICA_RISK } from '../../../base/wire/replication-factor.ts'
 import { isInternalTopic } from '../../../base/wire/topic-names.ts'
 import type { MetadataImage } from '../../../kafka/metadata/image/image.ts'
 import { placementNodes } from '../../../kafka/metadata/placement/cluster-layout.ts'
@@ -111,7 +110,7 @@ function replicationWarnings(
     ]
     const isSingle = !isInternal && topics.some((topic) => topic.replicationFactor === 1)
     const risk = isSingle ? 'records' : 'availability'
-    const ending = risk === 'records' ? ` ${SINGLE_REPLICA_RISK}` : ''
+    const ending = isSingle ? ' Topics with one replica lose their records if one disk fails.' : ''
     const consequence = isInternal
       ? 'groups or transactions stop'
       : 'some of their partitions accept no writes'

@@ -9,7 +9,7 @@
  * - UNPROVEN: the replica has no records before `nextOffset`, and cannot tell if it ever had.
  * - ABSENT: the replica's log ends before the requested offset.
  * - UNAVAILABLE: the replica did not respond, or cannot read its log at the moment.
- * - UNSUPPORTED: the node runs a release without range repair.
+ * - UNSUPPORTED: the response would be too large for a call between nodes.
  */
 export type RangeState =
   | 'INTACT'

@@ -102,7 +102,6 @@ export class Heartbeats {
     })
   }
 
-  /** An older release would skip the records, and take the group for an empty one. */
   #checkEnabled(): Failure | undefined {
     const { options, cluster } = this.#deps
     const disabled = (reason: string) => ({

@@ -1,0 +1,18 @@
+/** Objects in the store are immutable, so a backup's summary is completed whenever it is read. */
+
+/** The backups of release 0.2.0 lack the optional fields. */
+interface Origin {
+  readonly clusterId: string
+  readonly originId?: string
+  readonly isComplete?: boolean
+  readonly isContested?: boolean
+}
+
+/**
+ * Release 0.2.0 always named its directory after the cluster ID. It also recorded neither `stamp`
+ * nor the catalog's `writers`, which have no substitute: the history of such a backup is unknown.
+ */
+export function completeSummary<T extends Origin>(stored: T): T & Required<Origin> {
+  const { clusterId, originId = clusterId, isComplete = true, isContested = false } = stored
+  return { ...stored, originId, isComplete, isContested }
+}
