@@ -125,17 +125,15 @@ export class Monitoring {
   }
 
   /** Waits for the alert, and checks that its link leads to its runbook. */
-  async fires(name: string, labels: Labels = {}, { opensRunbook = true } = {}): Promise<Alert> {
+  async fires(name: string, labels: Labels = {}): Promise<Alert> {
     let alert: Alert | undefined
     await this.#until(`${name} ${JSON.stringify(labels)} fires`, async () => {
       alert = (await this.#firing()).find(matching(name, labels))
       return alert !== undefined
     })
     assert.doesNotMatch(alert!.annotations['summary']!, /error expanding|no value/)
-    if (opensRunbook) {
-      const url = new URL(alert!.annotations['runbook_url']!)
-      assert.ok((await (await fetch(url)).text()).includes(`id="${url.hash.slice(1)}">${name}<`))
-    }
+    const url = new URL(alert!.annotations['runbook_url']!)
+    assert.ok((await (await fetch(url)).text()).includes(`id="${url.hash.slice(1)}">${name}<`))
     return alert!
   }
 

@@ -1,12 +1,11 @@
 /** The rules of this release with the nodes of the previous one, and the other way round. */
 import assert from 'node:assert/strict'
+import { PREVIOUS_RELEASE } from '../../tools/rig/releases.ts'
 import { prepareRelease } from '../../tools/rig/toolchains.ts'
 import { end, IDS, ROOT, shell } from './site.ts'
 import { leaveStaleGroup, type Stage, startNodes, startTraffic } from './stage.ts'
 
-/** The last release without `odradek_finding_seconds`. */
-const COMMIT = 'c546c799'
-const OLD = { opensRunbook: false }
+const COMMIT = PREVIOUS_RELEASE.commit
 
 export const previousProgram = (): Promise<string> => prepareRelease(COMMIT)
 
@@ -16,7 +15,7 @@ export const UPGRADE: Stage = {
     await startTraffic(client)
     await leaveStaleGroup(site, client, 'retired')
     monitoring.timeoutMs = 480_000
-    const stale = () => monitoring.fires('ConsumerStale', { group: 'retired' }, OLD)
+    const stale = () => monitoring.fires('ConsumerStale', { group: 'retired' })
     return [
       {
         name: 'new rules during a rolling upgrade',
@@ -43,7 +42,7 @@ export const UPGRADE: Stage = {
           await monitoring.start(shell(`git show ${COMMIT}:deploy/prometheus/alerts.yml`, ROOT))
           await stale()
           await end(site.nodes.get(2)!, 'SIGKILL')
-          for (const name of ['NodeDown', 'UnderReplicated']) await monitoring.fires(name, {}, OLD)
+          for (const name of ['NodeDown', 'UnderReplicated']) await monitoring.fires(name)
           await site.start(2)
           for (const name of ['NodeDown', 'UnderReplicated']) await monitoring.clears(name)
         },

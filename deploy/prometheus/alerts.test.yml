@@ -122,10 +122,8 @@ tests:
   - name: BackupOverdue fires
     interval: 10s
     input_series:
-      - series: 'odradek_backup_interval_seconds{job="odradek",instance="n1"}'
-        values: '3600x120'
-      - series: 'odradek_backup_age_seconds{job="odradek",instance="n1"}'
-        values: '7200+10x120'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="backup-overdue"}'
+        values: '0x120'
     promql_expr_test:
       - expr: count(ALERTS{alertname="BackupOverdue", alertstate="firing"}) > bool 0
         eval_time: 1100s
@@ -133,10 +131,8 @@ tests:
   - name: BackupOverdue stays quiet
     interval: 10s
     input_series:
-      - series: 'odradek_backup_interval_seconds{job="odradek",instance="n1"}'
-        values: '3600x120'
-      - series: 'odradek_backup_age_seconds{job="odradek",instance="n1"}'
-        values: '3000+10x120'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="backup-overdue"}'
+        values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="BackupOverdue", alertstate="firing"}) > bool 0
         eval_time: 1100s
@@ -474,8 +470,8 @@ tests:
   - name: OfflinePartitions fires
     interval: 10s
     input_series:
-      - series: 'odradek_controller_offline_partitions{job="odradek",instance="n1"}'
-        values: '0x60 2x60'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="offline-partitions"}'
+        values: '0x120'
     promql_expr_test:
       - expr: count(ALERTS{alertname="OfflinePartitions", alertstate="firing"}) > bool 0
         eval_time: 1150s
@@ -501,8 +497,8 @@ tests:
   - name: OfflinePartitions stays quiet
     interval: 10s
     input_series:
-      - series: 'odradek_controller_offline_partitions{job="odradek",instance="n1"}'
-        values: '0x120'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="offline-partitions"}'
+        values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="OfflinePartitions", alertstate="firing"}) > bool 0
         eval_time: 1150s
@@ -638,8 +634,8 @@ tests:
   - name: UnderReplicated fires
     interval: 10s
     input_series:
-      - series: 'odradek_partitions_under_replicated{job="odradek",instance="n1"}'
-        values: '0x60 3x60'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="under-replicated-partitions"}'
+        values: '0x120'
     promql_expr_test:
       - expr: count(ALERTS{alertname="UnderReplicated", alertstate="firing"}) > bool 0
         eval_time: 1150s
@@ -647,8 +643,8 @@ tests:
   - name: UnderReplicated stays quiet
     interval: 10s
     input_series:
-      - series: 'odradek_partitions_under_replicated{job="odradek",instance="n1"}'
-        values: '0x80 3x3 0x40'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="under-replicated-partitions"}'
+        values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="UnderReplicated", alertstate="firing"}) > bool 0
         eval_time: 1150s
@@ -656,8 +652,8 @@ tests:
   - name: IsrFlapping fires
     interval: 1m
     input_series:
-      - series: 'odradek_isr_changes_total{job="odradek",instance="n1",change="shrink"}'
-        values: '0x60 1+1x60'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="isr-flapping",broker="2"}'
+        values: '0x120'
     promql_expr_test:
       - expr: count(ALERTS{alertname="IsrFlapping", alertstate="firing"}) > bool 0
         eval_time: 115m
@@ -665,8 +661,8 @@ tests:
   - name: IsrFlapping stays quiet
     interval: 1m
     input_series:
-      - series: 'odradek_isr_changes_total{job="odradek",instance="n1",change="shrink"}'
-        values: '3x120'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="isr-flapping",broker="2"}'
+        values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="IsrFlapping", alertstate="firing"}) > bool 0
         eval_time: 115m
@@ -692,8 +688,8 @@ tests:
   - name: LeaderLacksRecords fires
     interval: 10s
     input_series:
-      - series: 'odradek_leader_objections_total{job="odradek",instance="n1"}'
-        values: '0x60 2x60'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="leader-lacks-records"}'
+        values: '0x120'
     promql_expr_test:
       - expr: count(ALERTS{alertname="LeaderLacksRecords", alertstate="firing"}) > bool 0
         eval_time: 1150s
@@ -701,8 +697,8 @@ tests:
   - name: LeaderLacksRecords stays quiet
     interval: 10s
     input_series:
-      - series: 'odradek_leader_objections_total{job="odradek",instance="n1"}'
-        values: '2x120'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="leader-lacks-records"}'
+        values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="LeaderLacksRecords", alertstate="firing"}) > bool 0
         eval_time: 1150s
@@ -746,10 +742,8 @@ tests:
   - name: DiskLow fires
     interval: 10s
     input_series:
-      - series: 'odradek_disk_free_bytes{job="odradek",instance="n1",dir="/d"}'
-        values: '10x120'
-      - series: 'odradek_disk_size_bytes{job="odradek",instance="n1",dir="/d"}'
-        values: '100x120'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="disk-filling",condition="low",resource="/d"}'
+        values: '0x120'
     promql_expr_test:
       - expr: count(ALERTS{alertname="DiskLow", alertstate="firing"}) > bool 0
         eval_time: 1150s
@@ -757,10 +751,8 @@ tests:
   - name: DiskLow stays quiet
     interval: 10s
     input_series:
-      - series: 'odradek_disk_free_bytes{job="odradek",instance="n1",dir="/d"}'
-        values: '50x120'
-      - series: 'odradek_disk_size_bytes{job="odradek",instance="n1",dir="/d"}'
-        values: '100x120'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="disk-filling",condition="low",resource="/d"}'
+        values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="DiskLow", alertstate="firing"}) > bool 0
         eval_time: 1150s
@@ -768,8 +760,8 @@ tests:
   - name: DiskFullIn4h fires
     interval: 1m
     input_series:
-      - series: 'odradek_disk_free_bytes{job="odradek",instance="n1",dir="/d"}'
-        values: '10000-50x120'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="disk-filling",condition="forecast",resource="/d"}'
+        values: '0x120'
     promql_expr_test:
       - expr: count(ALERTS{alertname="DiskFullIn4h", alertstate="firing"}) > bool 0
         eval_time: 115m
@@ -777,8 +769,8 @@ tests:
   - name: DiskFullIn4h stays quiet
     interval: 1m
     input_series:
-      - series: 'odradek_disk_free_bytes{job="odradek",instance="n1",dir="/d"}'
-        values: '1000000-1x120'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="disk-filling",condition="forecast",resource="/d"}'
+        values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="DiskFullIn4h", alertstate="firing"}) > bool 0
         eval_time: 115m
@@ -840,8 +832,8 @@ tests:
   - name: ClockOff fires
     interval: 10s
     input_series:
-      - series: 'odradek_clock_ahead_seconds{job="odradek",instance="n1"}'
-        values: '-3600x120'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="clock-off"}'
+        values: '0x120'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ClockOff", alertstate="firing"}) > bool 0
         eval_time: 1150s
@@ -849,8 +841,8 @@ tests:
   - name: ClockOff stays quiet
     interval: 10s
     input_series:
-      - series: 'odradek_clock_ahead_seconds{job="odradek",instance="n1"}'
-        values: '0.5x120'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="clock-off"}'
+        values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ClockOff", alertstate="firing"}) > bool 0
         eval_time: 1150s
@@ -858,8 +850,8 @@ tests:
   - name: CertificateEnds fires
     interval: 10s
     input_series:
-      - series: 'odradek_certificate_expiry_timestamp_seconds{job="odradek",instance="n1"}'
-        values: '86400x120'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="certificate-expiring"}'
+        values: '0x120'
     promql_expr_test:
       - expr: count(ALERTS{alertname="CertificateEnds", alertstate="firing"}) > bool 0
         eval_time: 1150s
@@ -867,8 +859,8 @@ tests:
   - name: CertificateEnds stays quiet
     interval: 10s
     input_series:
-      - series: 'odradek_certificate_expiry_timestamp_seconds{job="odradek",instance="n1"}'
-        values: '8640000x120'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="certificate-expiring"}'
+        values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="CertificateEnds", alertstate="firing"}) > bool 0
         eval_time: 1150s
@@ -928,6 +920,8 @@ tests:
         values: '0+100x120'
       - series: 'odradek_requests_total{job="odradek",instance="n1",api="Fetch",result="error"}'
         values: '0+10x120'
+      - series: 'odradek_requests_rejected_total{job="odradek",instance="n1",api="Fetch"}'
+        values: '0+10x120'
     promql_expr_test:
       - expr: count(ALERTS{alertname="RequestErrors", alertstate="firing"}) > bool 0
         eval_time: 1150s
@@ -938,6 +932,8 @@ tests:
       - series: 'odradek_requests_total{job="odradek",instance="n1",api="Fetch",result="ok"}'
         values: '0+1000x120'
       - series: 'odradek_requests_total{job="odradek",instance="n1",api="Fetch",result="error"}'
+        values: '0+1x120'
+      - series: 'odradek_requests_rejected_total{job="odradek",instance="n1",api="Fetch"}'
         values: '0+1x120'
     promql_expr_test:
       - expr: count(ALERTS{alertname="RequestErrors", alertstate="firing"}) > bool 0
@@ -1029,6 +1025,8 @@ tests:
     input_series:
       - series: 'odradek_group_lag_records{job="odradek",instance="n1",group="g",topic="t",partition="0"}'
         values: '20000+100x120'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="consumer-stale",group="g",topic="t"}'
+        values: '0x120'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ConsumerLagGrowing", alertstate="firing"}) > bool 0
         eval_time: 115m
@@ -1038,6 +1036,8 @@ tests:
     input_series:
       - series: 'odradek_group_lag_records{job="odradek",instance="n1",group="g",topic="t",partition="0"}'
         values: '50000-100x120'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="consumer-stale",group="g",topic="t"}'
+        values: '0x120'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ConsumerLagGrowing", alertstate="firing"}) > bool 0
         eval_time: 115m
@@ -1045,8 +1045,8 @@ tests:
   - name: ConsumerStale fires
     interval: 10s
     input_series:
-      - series: 'odradek_group_lag_seconds{job="odradek",instance="n1",group="g",topic="t"}'
-        values: '0+10x120'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="consumer-stale",group="g",topic="t"}'
+        values: '0x120'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ConsumerStale", alertstate="firing"}) > bool 0
         eval_time: 1150s
@@ -1054,8 +1054,8 @@ tests:
   - name: ConsumerStale stays quiet
     interval: 10s
     input_series:
-      - series: 'odradek_group_lag_seconds{job="odradek",instance="n1",group="g",topic="t"}'
-        values: '20x120'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="consumer-stale",group="g",topic="t"}'
+        values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ConsumerStale", alertstate="firing"}) > bool 0
         eval_time: 1150s
@@ -1063,8 +1063,8 @@ tests:
   - name: TransactionOpenForLong fires
     interval: 10s
     input_series:
-      - series: 'odradek_transaction_oldest_open_seconds{job="odradek",instance="n1"}'
-        values: '900+10x120'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="transaction-open-for-long"}'
+        values: '0x120'
     promql_expr_test:
       - expr: count(ALERTS{alertname="TransactionOpenForLong", alertstate="firing"}) > bool 0
         eval_time: 1150s
@@ -1072,8 +1072,8 @@ tests:
   - name: TransactionOpenForLong stays quiet
     interval: 10s
     input_series:
-      - series: 'odradek_transaction_oldest_open_seconds{job="odradek",instance="n1"}'
-        values: '60x120'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="transaction-open-for-long"}'
+        values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="TransactionOpenForLong", alertstate="firing"}) > bool 0
         eval_time: 1150s
@@ -1081,9 +1081,7 @@ tests:
   - name: GroupEmptyWithLag fires
     interval: 1m
     input_series:
-      - series: 'odradek_group_lag_records{job="odradek",instance="n1",group="g",topic="t",partition="0"}'
-        values: '5x120'
-      - series: 'odradek_group_members{job="odradek",instance="n1",group="g"}'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="consumer-stale",condition="stopped",group="g",topic="t"}'
         values: '0x120'
     promql_expr_test:
       - expr: count(ALERTS{alertname="GroupEmptyWithLag", alertstate="firing"}) > bool 0
@@ -1092,10 +1090,8 @@ tests:
   - name: GroupEmptyWithLag stays quiet
     interval: 1m
     input_series:
-      - series: 'odradek_group_lag_records{job="odradek",instance="n1",group="g",topic="t",partition="0"}'
-        values: '5x120'
-      - series: 'odradek_group_members{job="odradek",instance="n1",group="g"}'
-        values: '2x120'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="consumer-stale",condition="stopped",group="g",topic="t"}'
+        values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="GroupEmptyWithLag", alertstate="firing"}) > bool 0
         eval_time: 115m
@@ -1121,8 +1117,8 @@ tests:
   - name: DeadLettersBlocked fires
     interval: 1m
     input_series:
-      - series: 'odradek_share_blocked_dead_letter_records{job="odradek",instance="n1",group="g",topic="t"}'
-        values: '3x30'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="dead-letters-blocked",group="g",topic="t"}'
+        values: '0x120'
     promql_expr_test:
       - expr: count(ALERTS{alertname="DeadLettersBlocked", alertstate="firing"}) > bool 0
         eval_time: 20m
@@ -1139,8 +1135,8 @@ tests:
   - name: DeadLettersBlocked stays quiet
     interval: 1m
     input_series:
-      - series: 'odradek_share_blocked_dead_letter_records{job="odradek",instance="n1",group="g",topic="t"}'
-        values: '0x30'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="dead-letters-blocked",group="g",topic="t"}'
+        values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="DeadLettersBlocked", alertstate="firing"}) > bool 0
         eval_time: 20m
@@ -1166,8 +1162,8 @@ tests:
   - name: QueueRetentionHoldFilling fires
     interval: 1m
     input_series:
-      - series: 'odradek_queue_retention_hold_ratio{job="odradek",instance="n1",topic="t"}'
-        values: '0.6x30'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="retention-hold-filling",topic="t"}'
+        values: '0x120'
     promql_expr_test:
       - expr: count(ALERTS{alertname="QueueRetentionHoldFilling", alertstate="firing"}) > bool 0
         eval_time: 20m
@@ -1175,8 +1171,8 @@ tests:
   - name: QueueRetentionHoldFilling stays quiet
     interval: 1m
     input_series:
-      - series: 'odradek_queue_retention_hold_ratio{job="odradek",instance="n1",topic="t"}'
-        values: '0.1x30'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="retention-hold-filling",topic="t"}'
+        values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="QueueRetentionHoldFilling", alertstate="firing"}) > bool 0
         eval_time: 20m
@@ -1184,8 +1180,8 @@ tests:
   - name: ShareStateWritesFailing fires
     interval: 1m
     input_series:
-      - series: 'odradek_share_state_writes_failed_total{job="odradek",instance="n1"}'
-        values: '0+12x30'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="share-state-writes-failing"}'
+        values: '0x120'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ShareStateWritesFailing", alertstate="firing"}) > bool 0
         eval_time: 20m
@@ -1193,8 +1189,8 @@ tests:
   - name: ShareStateWritesFailing stays quiet
     interval: 1m
     input_series:
-      - series: 'odradek_share_state_writes_failed_total{job="odradek",instance="n1"}'
-        values: '4x30'
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="share-state-writes-failing"}'
+        values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ShareStateWritesFailing", alertstate="firing"}) > bool 0
         eval_time: 20m
@@ -1457,17 +1453,6 @@ tests:
       - expr: count(ALERTS{alertname="ConsumerStale", alertstate="firing"}) > bool 0
         eval_time: 400s
         exp_samples: [{labels: '{}', value: 1}]
-  - name: ConsumerStale, after its coordinator has moved, stays quiet
-    interval: 10s
-    input_series:
-      - series: 'odradek_group_lag_seconds{instance="n1",group="g",topic="t"}'
-        values: '900x40'
-      - series: 'odradek_findings{instance="n1",severity="info"}'
-        values: '0x40'
-    promql_expr_test:
-      - expr: count(ALERTS{alertname="ConsumerStale", alertstate="firing"}) > bool 0
-        eval_time: 400s
-        exp_samples: []
   - name: NodeDown, for a fenced node that is no target, fires
     interval: 10s
     input_series:
@@ -1558,28 +1543,6 @@ tests:
       - expr: count by (instance, alertstate) (ALERTS{alertname="TransactionOpenForLong"})
         eval_time: 220s
         exp_samples: [{labels: '{instance="n1",alertstate="firing"}', value: 1}]
-  - name: GroupEmptyWithLag, for a replay, stays quiet
-    interval: 10s
-    input_series:
-      - series: 'odradek_group_members{group="q.replay.q"}'
-        values: '0x70'
-      - series: 'odradek_group_lag_records{group="q.replay.q",topic="dlq.q"}'
-        values: '5x70'
-    promql_expr_test:
-      - expr: ALERTS{alertname="GroupEmptyWithLag", alertstate="firing"}
-        eval_time: 650s
-        exp_samples: []
-  - name: GroupEmptyWithLag, for a consumer that uses assign(), stays quiet
-    interval: 10s
-    input_series:
-      - series: 'odradek_group_members{group="g"}'
-        values: '0x70'
-      - series: 'odradek_group_lag_records{group="g",topic="t"}'
-        values: '5x30 0 5x40'
-    promql_expr_test:
-      - expr: ALERTS{alertname="GroupEmptyWithLag", alertstate="firing"}
-        eval_time: 650s
-        exp_samples: []
   - name: NodeCrashing fires
     interval: 10s
     input_series:
@@ -1628,8 +1591,6 @@ tests:
   - name: GroupEmptyWithLag, for a group that keeps up without members, stays quiet
     interval: 10s
     input_series:
-      - series: 'odradek_unreported_groups{instance="n1"}'
-        values: '0x70'
       - series: 'odradek_group_lag_records{instance="n1",group="g",topic="t"}'
         values: '5x70'
       - series: 'odradek_group_members{instance="n1",group="g"}'
@@ -1641,27 +1602,12 @@ tests:
   - name: ConsumerLagGrowing, within the allowed wait, stays quiet
     interval: 10s
     input_series:
-      - series: 'odradek_unreported_groups{instance="n1"}'
-        values: '0x70'
       - series: 'odradek_group_lag_records{instance="n1",group="g",topic="t"}'
         values: '20000+100x70'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ConsumerLagGrowing", alertstate="firing"}) > bool 0
         eval_time: 700s
         exp_samples: []
-  - name: ConsumerLagGrowing, for a stale group, fires
-    interval: 10s
-    input_series:
-      - series: 'odradek_unreported_groups{instance="n1"}'
-        values: '0x70'
-      - series: 'odradek_group_lag_records{instance="n1",group="g",topic="t"}'
-        values: '20000+100x70'
-      - series: 'odradek_finding_seconds{kind="consumer-stale",instance="n1",group="g",topic="t"}'
-        values: '0x70'
-    promql_expr_test:
-      - expr: count(ALERTS{alertname="ConsumerLagGrowing", alertstate="firing"}) > bool 0
-        eval_time: 700s
-        exp_samples: [{labels: '{}', value: 1}]
   - name: ConsumerStale, while a new coordinator measures the wait, fires
     interval: 10s
     input_series:

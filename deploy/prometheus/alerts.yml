@@ -13,49 +13,6 @@ groups:
       # If browsers need another address, relabel it onto odradek_findings as `url`.
       - record: odradek:manual
         expr: 'topk(1, group by (url) ((odradek_findings{url!=""} or label_replace(odradek_findings{url=""}, "url", "http://$1/", "instance", "(.*)")) unless on (cluster, instance) up{job="odradek"} == 0))'
-      # These rules stand in for nodes that are too old to export odradek_findings.
-      - record: odradek_finding_seconds
-        expr: 'odradek_controller_offline_partitions > 0 unless on (cluster, instance) odradek_findings'
-        labels: {kind: offline-partitions, severity: critical}
-      - record: odradek_finding_seconds
-        expr: 'odradek_partitions_under_replicated > 0 unless on (cluster, instance) odradek_findings'
-        labels: {kind: under-replicated-partitions, severity: warning}
-      - record: odradek_finding_seconds
-        expr: 'increase(odradek_isr_changes_total{change="shrink"}[10m]) > 5 unless on (cluster, instance) last_over_time(odradek_findings[10m])'
-        labels: {kind: isr-flapping, severity: warning}
-      - record: odradek_finding_seconds
-        expr: 'predict_linear(odradek_disk_free_bytes[1h], 4 * 3600) < 0 unless on (cluster, instance) last_over_time(odradek_findings[1h])'
-        labels: {kind: disk-filling, condition: forecast, severity: critical}
-      - record: odradek_finding_seconds
-        expr: 'odradek_disk_free_bytes / odradek_disk_size_bytes < 0.15 unless on (cluster, instance) odradek_findings'
-        labels: {kind: disk-filling, condition: low, severity: warning}
-      - record: odradek_finding_seconds
-        expr: 'abs(odradek_clock_ahead_seconds) > 60 unless on (cluster, instance) odradek_findings'
-        labels: {kind: clock-off, severity: warning}
-      - record: odradek_finding_seconds
-        expr: 'odradek_certificate_expiry_timestamp_seconds - time() < 14 * 86400 unless on (cluster, instance) odradek_findings'
-        labels: {kind: certificate-expiring, severity: warning}
-      - record: odradek_finding_seconds
-        expr: 'odradek_group_lag_seconds > 300 unless on (cluster, instance) odradek_findings'
-        labels: {kind: consumer-stale, severity: warning}
-      - record: odradek_finding_seconds
-        expr: 'odradek_share_blocked_dead_letter_records > 0 unless on (cluster, instance) odradek_findings'
-        labels: {kind: dead-letters-blocked, severity: warning}
-      - record: odradek_finding_seconds
-        expr: 'odradek_transaction_oldest_open_seconds > 180 unless on (cluster, instance) odradek_findings'
-        labels: {kind: transaction-open-for-long, severity: warning}
-      - record: odradek_finding_seconds
-        expr: 'odradek_backup_interval_seconds unless odradek_backup_age_seconds < 2 * odradek_backup_interval_seconds unless on (cluster, instance) odradek_findings'
-        labels: {kind: backup-overdue, severity: warning}
-      - record: odradek_finding_seconds
-        expr: 'increase(odradek_leader_objections_total[10m]) > 0 unless on (cluster, instance) last_over_time(odradek_findings[10m])'
-        labels: {kind: leader-lacks-records, severity: warning}
-      - record: odradek_finding_seconds
-        expr: 'increase(odradek_share_state_writes_failed_total[2m]) > 0 unless on (cluster, instance) last_over_time(odradek_findings[2m])'
-        labels: {kind: share-state-writes-failing, severity: warning}
-      - record: odradek_finding_seconds
-        expr: 'odradek_queue_retention_hold_ratio > 0.5 unless on (cluster, instance) odradek_findings'
-        labels: {kind: retention-hold-filling, severity: warning}
       # These findings move with a coordinator or the controller. They keep the labels of the node
       # that first reported them, so that their alerts do not start again. A new coordinator needs minutes
       # to see that a group is stale, so a firing alert also lasts while the unread records are old.
@@ -505,9 +462,9 @@ groups:
           summary: '{{ $labels.resource }} has been rejected or throttled ({{ $labels.condition }}){{ with $labels.topic }} on topic {{ . }}{{ end }}{{ with $labels.group }} in group {{ . }}{{ end }} for {{ $value | humanizeDuration }}.'
           description: 'The requests of this client keep failing, or are delayed by a quota. If that is intended, add {{ $labels.resource }}:{{ $labels.condition }}{{ with $labels.topic }}:{{ . }}{{ end }} to the broker setting expected.rejections.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#requestsrejected'
-      # One burst must not fire it. Older nodes do not tell rejections from redirections.
+      # One burst must not fire it.
       - alert: RequestErrors
-        expr: 'sum by (cluster, api) (rate(odradek_requests_rejected_total[5m]) or on (cluster, instance, api) rate(odradek_requests_total{result="error"}[5m])) / (sum by (cluster, api) (rate(odradek_requests_total[5m])) > 1) > 0.01 unless on (cluster, api) sum by (cluster, api) (rate(odradek_requests_rejected_total[2m]) or on (cluster, instance, api) rate(odradek_requests_total{result="error"}[2m])) == 0'
+        expr: 'sum by (cluster, api) (rate(odradek_requests_rejected_total[5m])) / (sum by (cluster, api) (rate(odradek_requests_total[5m])) > 1) > 0.01 unless on (cluster, api) sum by (cluster, api) (rate(odradek_requests_rejected_total[2m])) == 0'
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -550,7 +507,7 @@ groups:
   - name: odradek-groups
     rules:
       - alert: ConsumerLagGrowing
-        expr: '(last_over_time(group:odradek_lag_records:sum[1m]) or group:odradek_lag_records:sum) > 10000 and deriv(group:odradek_lag_records:sum[10m]) > 0 and on (cluster, group, topic) (odradek:moving_finding{kind="consumer-stale"} or (odradek_group_lag_records unless on (cluster, instance) odradek_unreported_groups))'
+        expr: '(last_over_time(group:odradek_lag_records:sum[1m]) or group:odradek_lag_records:sum) > 10000 and deriv(group:odradek_lag_records:sum[10m]) > 0 and on (cluster, group, topic) odradek:moving_finding{kind="consumer-stale"}'
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -582,10 +539,8 @@ groups:
           summary: 'Records of topic {{ $labels.topic }} have waited for group {{ $labels.group }} for longer than it allows.'
           description: 'The results of this group are delayed. If such a wait is normal, declare it in the group setting lag.max.wait.ms.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#consumerstale'
-      # The second half stands in for nodes that are too old to export odradek_unreported_groups. The groups
-      # of `queue replay` and `cluster verify` have no application.
       - alert: GroupEmptyWithLag
-        expr: 'max by (cluster, group) (max_over_time(odradek_finding_seconds{kind="consumer-stale",condition="stopped"}[2m])) or (max by (cluster, group) (max_over_time(odradek_group_members{group!~"odradek-verify-.*"}[7m])) == 0 and on (cluster, group) (min_over_time(odradek_group_lag_records[6m]) > 0 and odradek_group_lag_records offset 6m and odradek_group_lag_records unless odradek_group_lag_records{group=~".+[.]replay[.].+",topic=~"dlq[.].+"} unless on (cluster, instance) odradek_unreported_groups))'
+        expr: 'max by (cluster, group) (max_over_time(odradek_finding_seconds{kind="consumer-stale",condition="stopped"}[2m]))'
         for: 4m
         labels: {severity: warning}
         annotations:

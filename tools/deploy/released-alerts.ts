@@ -1,10 +1,10 @@
 /**
  * Users route and silence alerts by name and by label. This check evaluates the alerts of the last
- * release beside the present ones, on that release's test cases. Each alert must fire in the same
+ * release beside the present ones, on the present test cases. Each alert must fire in the same
  * cases, with the same severity and with every label that it had.
  */
 import { PREVIOUS_RELEASE } from '../rig/releases.ts'
-import { casesOf, rulesFor, rulesOf, testRules } from './rule-tests.ts'
+import { casesOf, read, rulesFor, rulesOf, testRules } from './rule-tests.ts'
 import { must } from './tools.ts'
 
 /** Labels that a scrape configuration adds to every series. */
@@ -14,7 +14,7 @@ export async function checkReleasedAlerts(directory: string): Promise<string> {
   const { commit } = PREVIOUS_RELEASE
   const released = (name: string) => must('git', ['show', `${commit}:deploy/prometheus/${name}`])
   const before = rulesOf(await released('alerts.yml'))
-  const cases = casesOf(await released('alerts.test.yml'))
+  const cases = casesOf(read('alerts.test.yml'))
   const alerts = before.flatMap((rule) => alertOf(rule) ?? [])
   for (const alert of alerts) {
     const [firing, quiet] = ['fires', 'stays quiet'].map((outcome) =>

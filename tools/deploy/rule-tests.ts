@@ -7,7 +7,8 @@ import { join } from 'node:path'
 import { groupBy } from '../../base/group-by.ts'
 import { must, need, ROOT } from './tools.ts'
 
-const read = (name: string) => readFileSync(join(ROOT, 'deploy/prometheus', name), 'utf8')
+export const read = (name: string): string =>
+  readFileSync(join(ROOT, 'deploy/prometheus', name), 'utf8')
 
 export const rulesOf = (text: string): string[] => text.match(/^ {6}- .*\n( {8}.*\n)+/gm)!
 export const casesOf = (text: string): string[] => text.split(/^(?= {2}- name: )/m).slice(1)
