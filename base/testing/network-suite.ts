@@ -162,7 +162,7 @@ function bytesTests(deps: () => NetworkUnderTest, pair: MakePair): void {
     assert.equal(client.connection?.queuedBytes(), 0)
   })
 
-  it('reports the progress of a large write in steps, and sends all of it before the end', async () => {
+  it('reports the progress of a large write in steps, and sends all before the end', async () => {
     const { client, server } = await pair()
     const sent = [20_000_000, 3, 4_000_000, 70_000].map((size) => Buffer.alloc(size, `${size}`))
     const seen = new Set<number>()

@@ -1,10 +1,8 @@
 /** Behaviour depends on codes and types, so that any message can be reworded. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import { join, relative } from 'node:path'
-import { filesBelow, ROOT } from '../test/files.ts'
-
-const PRODUCT = 'base cli http kafka libraries node proto raft replication storage testing'
+import { join } from 'node:path'
+import { productSources, ROOT } from '../test/files.ts'
 
 /** The files that read text, with the number of lines that do, and the origin of that text. */
 const DECODERS: Readonly<Record<string, readonly [lines: number, origin: string]>> = {
@@ -140,10 +138,7 @@ describe('tools/checks/wording', () => {
   })
 
   it('parses text only where it enters from elsewhere', () => {
-    const paths = PRODUCT.split(' ')
-      .flatMap((folder) => ['.ts', '.tsx'].flatMap((end) => filesBelow(join(ROOT, folder), end)))
-      .map((path) => relative(ROOT, path).replaceAll('\\', '/'))
-      .filter((path) => !/\.(test|suite)\.ts$|\/(testing|testdata)\//.test(path))
+    const paths = productSources()
     const findings = [...new Set([...paths, ...Object.keys(DECODERS)])].flatMap((path) => {
       const lines = parsingLines(readFileSync(join(ROOT, path), 'utf8'))
       const [allowed = 0] = DECODERS[path] ?? []

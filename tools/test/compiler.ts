@@ -1,7 +1,7 @@
 /** A Mocha root hook that tunes V8 for tests. */
 import { reduceCompilerWork } from '../../base/testing/compiler-flags.ts'
 
-/** This test measures optimized code, so it runs first, in a worker that compiles as a node does. */
+/** It measures optimized code, so it runs first, in a worker that compiles as a node does. */
 export const ALLOCATION_TEST = /kafka.server.heap\.slow\.test\.[jt]s$/
 
 export const mochaHooks = {

@@ -1,6 +1,6 @@
 /** Finds the test files of the repository. */
 import { readdirSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 export const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
@@ -16,6 +16,18 @@ export function filesBelow(folder: string, suffix: string): string[] {
       const isSource = !entry.name.startsWith('.') && !NO_SOURCES.includes(entry.name)
       return entry.isDirectory() && isSource ? filesBelow(path, suffix) : []
     })
+}
+
+const PRODUCT = 'base cli http kafka libraries node proto raft replication storage testing'
+/** `odradek/streams/testing` is a part of the package. */
+const FOR_TESTS = /\.(test|suite)\.ts$|(?<!^libraries\/streams)\/testing\//
+
+/** Lists the TypeScript of the product, relative to `ROOT` and with forward slashes. */
+export function productSources(): string[] {
+  return PRODUCT.split(' ')
+    .flatMap((folder) => ['.ts', '.tsx'].flatMap((end) => filesBelow(join(ROOT, folder), end)))
+    .map((path) => relative(ROOT, path).replaceAll('\\', '/'))
+    .filter((path) => !FOR_TESTS.test(path))
 }
 
 /** `npm test` runs the quick tier, and `npm run test:all` runs both. */

@@ -1,11 +1,11 @@
 /**
  * Keeps the batches of a producer in order in a log that does not know it, because it is new, has
- * expired or was forgotten. Its earlier batch may have been lost with a connection, or rejected by a
- * partition that was not ready, while a later one was already in flight.
+ * expired or was forgotten. Its earlier batch may have been lost with a connection, or rejected by
+ * a partition that was not ready, while a later one was already in flight.
  *
  * Sequence 0 has no predecessor. Any other batch is turned away with a temporary error, since most
- * clients do not recover from OUT_OF_ORDER_SEQUENCE_NUMBER. A client retries in order, so the lowest
- * sequence that was turned away is accepted when it comes again.
+ * clients do not recover from OUT_OF_ORDER_SEQUENCE_NUMBER. A client retries in order, so the
+ * lowest sequence that was turned away is accepted when it comes again.
  */
 import type { ProducerBatch } from './producer-state.ts'
 
