@@ -37,7 +37,7 @@ export interface NodeView {
   readonly partitions: Pick<Partitions, 'image' | 'all' | 'find'>
   readonly groups: Pick<
     GroupCoordinator,
-    'groupSnapshot' | 'isSubscribedTo' | 'stats' | 'phase' | 'share'
+    'groupSnapshot' | 'monitoredSnapshot' | 'isSubscribedTo' | 'stats' | 'phase' | 'share'
   >
   readonly transactions: Pick<TransactionCoordinator, 'unfinished' | 'phase'>
   readonly clientState: Pick<ClientState, 'usage' | 'mainSource' | 'idleProducers'>

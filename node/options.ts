@@ -64,7 +64,10 @@ export function groupOptions(settings: Settings): GroupOptions {
     shareSizeMax: settings.number('group.share.max.size'),
     initialRebalanceDelayMs: settings.number('group.initial.rebalance.delay.ms'),
     offsetMetadataMax: settings.number('offset.metadata.max.bytes'),
-    offsetsRetentionMs: settings.number('offsets.retention.minutes') * MINUTE_MS,
+    offsetsRetentionMs:
+      settings.optionalText('offsets.retention.minutes') === null
+        ? undefined
+        : settings.number('offsets.retention.minutes') * MINUTE_MS,
     offsetsRetentionCheckMs: settings.number('offsets.retention.check.interval.ms'),
     commitTimeoutMs: settings.number('offsets.commit.timeout.ms'),
     consumer: consumerGroupOptions(settings),

@@ -160,13 +160,13 @@ export class UserCluster {
 
   /** Returns undefined if the node does not respond. */
   async ask<Q, R>(nodeId: number, query: NodeQuery<Q, R>, request: Q): Promise<R | undefined> {
+    const { groupCount, unusedCount } = this.node.census.latest
     const response = await this.node.relay.call({
       nodeId,
       user: this.user,
       service: query.name,
       body: Buffer.from(JSON.stringify(request)),
-      timeoutMs:
-        QUERY_TIMEOUT_MS + Math.floor(this.node.census.latest.groupCount / SCANNED_GROUPS_PER_MS),
+      timeoutMs: QUERY_TIMEOUT_MS + Math.floor((groupCount + unusedCount) / SCANNED_GROUPS_PER_MS),
     })
     return response === undefined ? undefined : (JSON.parse(response.toString()) as R)
   }

@@ -17,19 +17,14 @@ import {
 import { metadataGrowth, partitionGrowth } from '../../kafka/metadata/image/image-size.ts'
 import type { SchemaRegistry } from '../../kafka/registry/registry.ts'
 import type { KafkaServer } from '../../kafka/server/listener.ts'
-import {
-  BUDGET_SETTING,
-  type MainSource,
-  type NodeUsage,
-  type StateKind,
-} from '../../kafka/state-budget.ts'
+import type { MainSource, NodeUsage, StateKind } from '../../kafka/state-budget.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { LogStore } from '../../storage/log/store/store.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { Coordinators } from '../coordination/coordinators.ts'
 import type { Relay } from '../relay/relay.ts'
 import type { Partitions } from '../replicas/partitions.ts'
-import { budgetOf, shortageMessage } from './heap.ts'
+import { budgetOf, limitOf, shortageMessage } from './heap.ts'
 import { IdleProducers } from './idle-producers.ts'
 
 const USAGE_SERVICE = 'client-state'
@@ -199,8 +194,7 @@ export class ClientState {
       metadata: this.#metadataBytes + schemas.state.sizeBytes + schemas.state.settingsBytes,
       connections: server.sizeBytes,
     }
-    const configured = member.settings().number(BUDGET_SETTING)
-    const limitBytes = configured < 0 ? budgetOf(world.heapBytes) : configured
+    const limitBytes = limitOf(member.settings(), world.heapBytes)
     const kinds = Object.keys(bytesByKind) as StateKind[]
     return {
       bytesByKind,

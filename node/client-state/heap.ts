@@ -1,5 +1,7 @@
 /** Converts between the heap of a node and the state that fits in it. */
 import { bytesText } from '../../base/units.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
+import { BUDGET_SETTING } from '../../kafka/state-budget.ts'
 
 const MIB = 1024 * 1024
 /** The heap of a node without any topics, once it has been scraped. */
@@ -11,6 +13,12 @@ const ADVICE_STEP_MIB = 64
 /** The default of `client.state.max.bytes`. */
 export function budgetOf(heapBytes = Number.POSITIVE_INFINITY): number {
   return Math.floor(Math.max(heapBytes - IDLE_BYTES, heapBytes / 4) * STATE_SHARE)
+}
+
+/** The effective value of `client.state.max.bytes`. */
+export function limitOf(settings: Settings, heapBytes: number | undefined): number {
+  const configured = settings.number(BUDGET_SETTING)
+  return configured < 0 ? budgetOf(heapBytes) : configured
 }
 
 /** Names a heap in which state of this size takes two thirds of the budget. */

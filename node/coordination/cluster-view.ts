@@ -1,7 +1,9 @@
 /** Presents the metadata image and the broker's settings to the group coordinator. */
 
+import { SHARE_TOPICS, shareTopicsOf } from '../../base/wire/queue/share-topics.ts'
 import { groupSettingValue } from '../../kafka/config/group-values.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
+import { isQueue } from '../../kafka/config/topic-log-config.ts'
 import type {
   ClusterChange,
   ClusterView,
@@ -40,6 +42,13 @@ export class ImageClusterView implements ClusterView {
 
   topicNames(): Iterable<string> {
     return this.#image().topicNames.values()
+  }
+
+  isQueueOf(groupId: string, topic: string): boolean {
+    const image = this.#image()
+    if (isQueue(overridesOf(image, RESOURCE.topic, topic))) return true
+    const named = shareTopicsOf(overridesOf(image, RESOURCE.group, groupId).get(SHARE_TOPICS))
+    return named.some((one) => one.topic === topic)
   }
 
   featureLevel(feature: GroupFeature): number {

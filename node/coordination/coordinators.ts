@@ -23,6 +23,7 @@ import type { MetadataDelta } from '../../kafka/metadata/image/apply.ts'
 import { levelOfRecords } from '../../kafka/metadata/image/features.ts'
 import type { AdmitState } from '../../kafka/state-budget.ts'
 import type { NodeTopics } from '../adapters/topics.ts'
+import { limitOf } from '../client-state/heap.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { ClusterLags } from '../health/samples/cluster-lags.ts'
 import { groupOptions, transactionOptions } from '../options.ts'
@@ -101,6 +102,7 @@ export class Coordinators {
       ...common,
       share: { states: this.shares.calls, measure: (positions) => deps.lags.measure(positions) },
       logStartOffsets: (wanted) => deps.lags.logStartOffsets(wanted),
+      budgetBytes: () => limitOf(member.settings(), world.heapBytes),
       options: groupOptions(settings),
       cluster: this.cluster,
       stateTopic: offsetsTopic,

@@ -10,11 +10,9 @@ import { offsetCommit } from '../../../base/wire/messages/08-offset-commit.ts'
 import { createAcls } from '../../../base/wire/messages/30-create-acls.ts'
 import { alterConfigs as replaceConfigs } from '../../../base/wire/messages/33-alter-configs.ts'
 import { alterClientQuotas } from '../../../base/wire/messages/49-alter-client-quotas.ts'
-import { replayGroupOf } from '../../../base/wire/queue/replay-groups.ts'
 import { alterConfigs } from '../../../libraries/client/admin/configs.ts'
 import { readQueueSettings } from '../../../libraries/client/admin/queue-settings.ts'
-import { ReplayMarks } from '../../../libraries/client/admin/replay.ts'
-import { ask, remoteRequests, succeeded } from '../../../libraries/client/admin/requests.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { Inspection } from '../../../libraries/queue/inspection.ts'
 import { Reject, RetryAfter } from '../../../libraries/queue/job.ts'
@@ -351,26 +349,6 @@ function progressTests(): void {
     assert.deepEqual(runs.sort(), expected)
   }
   scenario('keeps the progress of a replay beyond that of offsets', outlive, { settings: expiry })
-
-  const upgraded = async (all: Operated) => {
-    await SimQueue.open(all)
-    await all.make('dlq.jobs', [1])
-    const requests = remoteRequests(all.connect())
-    const partitions = [{ partitionIndex: 0, committedOffset: 7, committedMetadata: '' }]
-    const topics = [{ name: 'dlq.jobs', partitions }]
-    const groups = ['jobs', 'missing'].map((topic) => ({ topic, group: 'workers' }))
-    for (const groupId of groups.map(replayGroupOf)) {
-      const body = { groupId, generationIdOrMemberEpoch: -1, memberId: '', topics }
-      const request = { to: { group: groupId }, api: offsetCommit, body, newestVersion: 8 }
-      await all.ask(ask(requests, request, (one) => succeeded(one.topics[0]?.partitions[0], '')))
-    }
-    await runFor(all, 200_000)
-    const place = { topic: 'dlq.jobs', partition: 0 }
-    const read = groups.map((one) => new ReplayMarks(requests, place, one).read())
-    const [kept, expired] = await all.ask(Promise.all(read))
-    assert.deepEqual([kept!.offset, expired!.offset], [7, 0])
-  }
-  scenario('keeps progress that has no retention time of its own', upgraded, { settings: expiry })
 
   scenario('takes no copy of a job for a step of the leader', async (all) => {
     const q = await SimQueue.open(all)

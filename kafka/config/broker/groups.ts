@@ -32,10 +32,12 @@ export const GROUPS_SETTINGS: readonly Setting[] = [
     'How long an offset commit can wait for replication before it fails.',
   ),
   long('offsets.retention.check.interval.ms', 600_000, atLeast(1), FIXED).is(
-    'How often the coordinator checks for expired offsets.',
+    'How often the coordinator checks for expired offsets and unused groups.',
   ),
-  int('offsets.retention.minutes', 10_080, atLeast(1), FIXED).is(
-    'How long the committed offsets of an empty group are kept.',
+  int('offsets.retention.minutes', null, atLeast(1), FIXED).is(
+    'How long the committed offsets of an empty group are kept. If this is not set, they do not ' +
+      'expire, and unused groups may take a tenth of `client.state.max.bytes`.',
+    { kafkaDefault: '10080' },
   ),
   int('offsets.topic.num.partitions', 50, atLeast(1), FIXED).is(
     'The partition count with which `__consumer_offsets` is created.',

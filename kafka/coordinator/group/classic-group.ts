@@ -469,6 +469,15 @@ export class ClassicGroup implements Group {
     return this.subscribedTopics?.has(topic) ?? this.usesConsumerProtocol
   }
 
+  get sizeBytes(): number {
+    return this.#sizeBytes
+  }
+
+  get emptySinceMs(): number | undefined {
+    if (!this.canExpire) return undefined
+    return this.protocolType === undefined ? 0 : Math.max(0, this.stateTimestampMs)
+  }
+
   get canExpire(): boolean {
     return this.state === 'Empty' && this.pendingJoin.size === 0
   }

@@ -19,6 +19,8 @@ export interface ClusterView {
   topicById(id: string): TopicInfo | undefined
   /** The names of all topics at the time of the call. */
   topicNames(): Iterable<string>
+  /** Whether the topic is a job queue, or the share group's `share.topics` names it. */
+  isQueueOf(groupId: string, topic: string): boolean
   /** Returns the finalized level, or 0 if there is none. */
   featureLevel(feature: GroupFeature): number
   /**

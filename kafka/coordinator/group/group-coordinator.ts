@@ -106,6 +106,7 @@ import {
   type GroupStats,
   groupListing,
   list,
+  monitoredSnapshot,
   snapshot,
   stats,
 } from './group-reads.ts'
@@ -119,6 +120,7 @@ import { joinError, syncError } from './rebalance.ts'
 import { RebalanceHistory } from './rebalance-history.ts'
 import { type GroupRecord, groupRecords, OFFSETS_TOPIC } from './records.ts'
 import { ShareGroups, type ShareGroupsDeps } from './share/share-groups.ts'
+import { UnusedGroups } from './unused-groups.ts'
 
 export interface GroupCoordinatorDeps {
   readonly clock: Clock
@@ -134,6 +136,8 @@ export interface GroupCoordinatorDeps {
   readonly logStartOffsets: LogStartOffsets
   /** Verifies or adds a partition with the transaction's coordinator; see TransactionsPort. */
   admit(admission: Admission): Promise<number>
+  /** The value of `client.state.max.bytes` on this node. */
+  budgetBytes(): number
   /** Without these two, the state has no limit. */
   readonly admitState?: AdmitState
   readonly heapShortage?: HeapShortage
@@ -164,6 +168,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   readonly #runtime: CoordinatorRuntime<Groups, GroupRecord>
   readonly #admission: GroupAdmission
   readonly #consumerApis: ConsumerApis
+  readonly #unused: UnusedGroups
 
   constructor(deps: GroupCoordinatorDeps) {
     const { clock, turn, random, logger, options, cluster } = deps
@@ -183,6 +188,14 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     const { probe } = this
     const slices = new SlicedTasks(clock)
     const groupDeps = { clock, expiryMs, random, logger, probe, options, cluster, patterns }
+    this.#unused = new UnusedGroups({
+      clock,
+      logger,
+      checkMs: options.offsetsRetentionCheckMs,
+      budgetBytes: deps.budgetBytes,
+      shards: () => this.#runtime.shards(),
+      deleteGroup: (groupId) => this.#deleteGroup(groupId),
+    })
     this.#runtime = new CoordinatorRuntime<Groups, GroupRecord>({
       clock,
       turn,
@@ -195,6 +208,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       makeState: (port) =>
         new Groups({ ...groupDeps, slices, history: new RebalanceHistory(clock) }, port),
       onActivated: (partition, groups, log) => {
+        this.#unused.start()
         this.lateRequests.onActivated(partition, (id) => progressOf(Number(id), groups, log))
       },
       onDeactivated: (partition) => this.lateRequests.onDeactivated(partition),
@@ -232,6 +246,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   }
 
   close(): void {
+    this.#unused.close()
     this.#runtime.close()
   }
 
@@ -268,6 +283,13 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     const shard = this.#shardOf(groupId)
     const group = shard?.state?.get(groupId)
     return group === undefined ? undefined : snapshot(shard!.state!, group, shard!.partition)
+  }
+
+  /** Returns the part of a group that metrics and findings cover, or undefined if there is none. */
+  monitoredSnapshot(groupId: string): GroupSnapshot | undefined {
+    const shard = this.#shardOf(groupId)
+    const group = shard?.state?.get(groupId)
+    return group && monitoredSnapshot(shard!.state!, group, shard!.partition)
   }
 
   isSubscribedTo(groupId: string, topic: string): boolean {
@@ -557,17 +579,17 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     request: DeleteGroupsRequest,
   ): Promise<DeleteGroupsResponse> {
     const results = [...new Set(request.groupsNames)].map(async (groupId) => {
-      const shard = this.#shardOf(groupId)
-      if (shard === undefined) return { groupId, errorCode: NOT_COORDINATOR }
-      const isShare = shard.state?.get(groupId)?.kind === 'share'
-      let errorCode = isShare ? await this.share.prepareDeletion(shard, groupId) : NONE
-      errorCode ||= await shard.perform(
-        (groups) => groups.deleteGroup(groupId),
-        (error) => error,
-      )
-      return { groupId, errorCode }
+      return { groupId, errorCode: await this.#deleteGroup(groupId) }
     })
     return { results: await Promise.all(results) }
+  }
+
+  async #deleteGroup(groupId: string): Promise<number> {
+    const shard = this.#shardOf(groupId)
+    if (shard === undefined) return NOT_COORDINATOR
+    const isShare = shard.state?.get(groupId)?.kind === 'share'
+    const errorCode = isShare ? await this.share.prepareDeletion(shard, groupId) : NONE
+    return errorCode || shard.perform((groups) => groups.deleteGroup(groupId), Number)
   }
 
   async offsetDelete(

@@ -117,6 +117,8 @@ export interface GroupStats {
   /** How long the group has been rebalancing, or undefined if it is not. */
   readonly rebalancingMs: number | undefined
   readonly offsets: GroupPositions
+  /** An unused group has no metrics and no findings; see unused-groups.ts. */
+  readonly isUnused: boolean
   /** Counts the partitions that are assigned to members. */
   countAssigned(): number
 }
@@ -130,6 +132,7 @@ export function stats(groups: Groups, group: Group): GroupStats {
     waitingJoins: group.awaitingJoin,
     rebalancingMs: groups.history.runningMs(group.groupId),
     offsets: groups.committed(group.groupId),
+    isUnused: groups.unusedSinceMs(group) !== undefined,
     countAssigned: () =>
       group
         .details(groups.cluster)
@@ -162,4 +165,17 @@ export function snapshot(groups: Groups, group: Group, partition: number): Group
     offsets,
     rebalances: groups.history.of(group.groupId),
   }
+}
+
+/** Omits the topics that the group has abandoned. Returns undefined if the group is unused. */
+export function monitoredSnapshot(
+  groups: Groups,
+  group: Group,
+  partition: number,
+): GroupSnapshot | undefined {
+  if (groups.unusedSinceMs(group) !== undefined) return undefined
+  const whole = snapshot(groups, group, partition)
+  const topics = [...groups.offsets.of(group.groupId).keys()]
+  const abandoned = new Set(topics.filter((topic) => groups.hasAbandoned(group, topic)))
+  return { ...whole, offsets: whole.offsets.filter(({ topic }) => !abandoned.has(topic)) }
 }

@@ -141,6 +141,12 @@ describe('the memory of groups', () => {
     const world = await worldWith((one, groupId) => commit(one, groupId()))
     const { batches } = world.partitions[0]!
     const { length } = batches
+    // Each reading of the clock stands for a little work.
+    const monotonicMs = world.clock.monotonicMs.bind(world.clock)
+    world.clock.monotonicMs = () => {
+      world.clock.busyMs += 0.02
+      return monotonicMs()
+    }
     world.coordinator.onTopicsDeleted([{ name: 'orders', topicId: world.topics.get('orders')!.id }])
     await world.scheduler.runFor(5000)
     assert.ok([...world.coordinator.stats()].every(({ offsets }) => offsets.size === 0))

@@ -49,6 +49,10 @@ export interface Group {
   readonly awaitingJoin: number
   /** True if the group is deleted automatically once it has no committed offsets. */
   readonly canExpire: boolean
+  /** The estimated heap size, without committed offsets and the state of share-partitions. */
+  readonly sizeBytes: number
+  /** When the last member left: 0 if there was none, and undefined if the group is in use. */
+  readonly emptySinceMs: number | undefined
   /** The offsets of a subscribed topic are neither deleted nor expired. */
   isSubscribedTo(topic: string): boolean
   /** Returns undefined if the group's offsets cannot expire at present. */

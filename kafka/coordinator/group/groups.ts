@@ -30,6 +30,7 @@ import {
   UNCHANGED,
 } from '../decision.ts'
 import { type ShardPort, type StateMachine, sweepEvery } from '../shard.ts'
+import { SHARE_STATE_BYTES } from '../share/share-states.ts'
 import { ScheduledTask } from '../timers.ts'
 import { type GroupPositions, withAddedPartitions } from './added-partitions.ts'
 import { ClassicStore } from './classic-store.ts'
@@ -52,7 +53,9 @@ import { PendingOffsets } from './pending-offsets.ts'
 import { joinError } from './rebalance.ts'
 import type { RebalanceHistory } from './rebalance-history.ts'
 import { type GroupRecord, kindOfRecord } from './records.ts'
+import { ShareGroup } from './share/share-group.ts'
 import { ShareStore } from './share/share-store.ts'
+import { UNUSED_AFTER_MS } from './unused-groups.ts'
 
 type GroupChange = Change<GroupRecord>
 
@@ -294,6 +297,44 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
     return withAddedPartitions(this.offsets.of(groupId), this.cluster, hasMembers)
   }
 
+  /** Returns the time of a group's last use if that was long ago; see unused-groups.ts. */
+  unusedSinceMs(group: Group): number | undefined {
+    const { groupId, emptySinceMs } = group
+    if (emptySinceMs === undefined || !this.#isLongAgo(emptySinceMs)) return undefined
+    if (group instanceof ShareGroup) return this.#holdsJobs(group) ? undefined : emptySinceMs
+    const commitsMs = [...this.offsets.of(groupId).values()].map((one) => one.lastCommitMs)
+    const sinceMs = commitsMs.reduce((a, b) => Math.max(a, b), emptySinceMs)
+    const isUnused =
+      commitsMs.length > 0 && this.#isLongAgo(sinceMs) && !this.pending.hasAny(groupId)
+    return isUnused ? sinceMs : undefined
+  }
+
+  /** Whether a group that is still in use has stopped reading a topic long ago. */
+  hasAbandoned(group: Group, topic: string): boolean {
+    const lastCommitMs = this.offsets.of(group.groupId).get(topic)?.lastCommitMs ?? 0
+    const sinceMs = Math.max(lastCommitMs, group.emptySinceMs ?? 0)
+    return this.#isLongAgo(sinceMs) && !group.isSubscribedTo(topic)
+  }
+
+  #isLongAgo(timeMs: number): boolean {
+    const { options, expiryMs } = this.#deps
+    return options.offsetsRetentionMs === undefined && expiryMs() - timeMs >= UNUSED_AFTER_MS
+  }
+
+  /** Without the group's state, retention would delete its jobs, or they would all run again. */
+  #holdsJobs({ groupId, topics }: ShareGroup): boolean {
+    return [...topics].some(
+      ([id, { name }]) => this.cluster.topicById(id) && this.cluster.isQueueOf(groupId, name),
+    )
+  }
+
+  /** Returns the memory that deleting a group would free in the cluster. */
+  sizeOf(group: Group): number {
+    const topics = group instanceof ShareGroup ? [...group.topics.values()] : []
+    const stateBytes = topics.reduce((sum, one) => sum + one.requested * SHARE_STATE_BYTES, 0)
+    return group.sizeBytes + this.offsets.sizeOf(group.groupId) + stateBytes
+  }
+
   /** Responds with one error code for all partitions, or the errors of each topic's partitions. */
   deleteOffsets(
     groupId: string,
@@ -333,6 +374,7 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
   /** Yields records that add the fields which the stored records lack. */
   *#completeAll(): Generator<GroupRecord[]> {
     for (const groupId of this.offsets.groupIds()) yield this.#offsetRules.addFirstCounts(groupId)
+    yield* this.share.addTimestamps()
   }
 
   /** Returns tombstones for expired offsets, and for an empty group that has no offsets left. */

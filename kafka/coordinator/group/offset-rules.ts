@@ -9,7 +9,6 @@ import {
   NONE,
   OFFSET_METADATA_TOO_LARGE,
 } from '../../../base/wire/errors.ts'
-import { isReplayGroup } from '../../../base/wire/queue/replay-groups.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import type { Decision } from '../decision.ts'
 import { DELETED_OFFSET, isDeleted } from './added-partitions.ts'
@@ -218,9 +217,10 @@ export class OffsetRules {
     if (this.#pending.hasAny(group.groupId)) return { records: [], isAll: false }
     const basis = group.expiryBasis()
     if (offsets.size === 0) return { records: [], isAll: true }
-    if (basis === undefined || this.#recordsReplays(group)) return { records: [], isAll: false }
+    if (basis === undefined) return { records: [], isAll: false }
     const nowMs = expiryMs()
-    assert(options.offsetsRetentionMs > 0, 'the offset retention must be positive')
+    const { offsetsRetentionMs = Number.POSITIVE_INFINITY } = options
+    assert(offsetsRetentionMs > 0, 'the offset retention must be positive')
     const records: GroupRecord[] = []
     let isAll = true
     for (const [topic, partitions] of offsets) {
@@ -231,7 +231,7 @@ export class OffsetRules {
         const isExpired =
           expireTimestampMs !== -1
             ? nowMs >= expireTimestampMs
-            : nowMs - basis(committed) >= options.offsetsRetentionMs
+            : nowMs - basis(committed) >= offsetsRetentionMs
         if (isRead || !isExpired) isAll = false
         else expired.push(partition)
       }
@@ -240,13 +240,6 @@ export class OffsetRules {
     }
     probe.offsetsExpired += records.length
     return { records, isAll }
-  }
-
-  /** Completed jobs would be replayed again if these offsets ended before their dead letters. */
-  #recordsReplays({ groupId, protocolType = '' }: Group): boolean {
-    const hasOffsetsOf = (topic: string) => this.#offsets.of(groupId).has(topic)
-    const topicExists = (name: string) => this.#deps.cluster.topic(name) !== undefined
-    return isReplayGroup({ groupId, protocolType, hasOffsetsOf }, topicExists)
   }
 }
 

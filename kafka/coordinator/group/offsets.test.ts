@@ -222,7 +222,7 @@ describe('deleting', () => {
 
 describe('expiry of offsets', () => {
   it('counts from the commit for consumers without a group', async () => {
-    const w = await world()
+    const w = await world({ offsetsRetentionMs: 7 * DAY_MS })
     await w.complete(w.commit(1))
     await w.scheduler.runFor(6 * DAY_MS)
     await w.complete(w.commit(2, { partition: 1 }))
@@ -236,7 +236,7 @@ describe('expiry of offsets', () => {
   })
 
   it('counts from when the group became empty', async () => {
-    const w = await world()
+    const w = await world({ offsetsRetentionMs: 7 * DAY_MS })
     const [one] = await w.stable(1, { sessionTimeoutMs: 1_800_000 })
     await w.complete(w.commit(1, member(one!)))
     for (let day = 0; day < 10 * 48; day++) {

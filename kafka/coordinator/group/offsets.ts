@@ -75,6 +75,13 @@ export class Offsets {
     return this.#find(group, topic)?.firstCountOf(topicId) ?? 0
   }
 
+  sizeOf(group: string): number {
+    let bytes = 0
+    for (const { sizeBytes } of this.of(group).values())
+      bytes += ENTRY_BYTES + group.length + sizeBytes
+    return bytes
+  }
+
   /** Returns the memory that a commit in one partition would add. */
   growthOf(group: string, topic: string, partition: number, metadata: string): number {
     const old = this.get(group, topic, partition)

@@ -38,8 +38,8 @@ export interface GroupOptions {
   readonly newMemberTimeoutMs: number
   /** offset.metadata.max.bytes */
   readonly offsetMetadataMax: number
-  /** offsets.retention.minutes, in milliseconds. */
-  readonly offsetsRetentionMs: number
+  /** offsets.retention.minutes, in milliseconds. Undefined if it is not set. */
+  readonly offsetsRetentionMs: number | undefined
   /** offsets.retention.check.interval.ms */
   readonly offsetsRetentionCheckMs: number
   /** offsets.commit.timeout.ms */
@@ -47,7 +47,6 @@ export interface GroupOptions {
   readonly consumer: ConsumerGroupOptions
 }
 
-/** Kafka's defaults. */
 export const DEFAULT_GROUP_OPTIONS: GroupOptions = {
   minSessionTimeoutMs: 6000,
   maxSessionTimeoutMs: 1_800_000,
@@ -56,7 +55,7 @@ export const DEFAULT_GROUP_OPTIONS: GroupOptions = {
   initialRebalanceDelayMs: 3000,
   newMemberTimeoutMs: 300_000,
   offsetMetadataMax: 4096,
-  offsetsRetentionMs: 10_080 * 60_000,
+  offsetsRetentionMs: undefined,
   offsetsRetentionCheckMs: 600_000,
   commitTimeoutMs: 5000,
   consumer: {

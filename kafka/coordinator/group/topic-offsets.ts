@@ -56,6 +56,10 @@ export class TopicOffsets {
     return TOPIC_BYTES + this.size * ROW_BYTES + this.#rareBytes
   }
 
+  get hasOwnRetention(): boolean {
+    return [...(this.#rare?.values() ?? [])].some((one) => one.expireTimestampMs !== -1)
+  }
+
   get lastPartition(): number {
     return this.#rows.at(-ROW_LENGTH) ?? -1
   }

@@ -31,6 +31,7 @@ function groupOf(
     state: 'Empty',
     memberCount: 0,
     waitingJoins: 0,
+    isUnused: false,
     countAssigned: () => 80,
     rebalancingMs: undefined,
   }

@@ -35,14 +35,16 @@ export interface CensusLimits {
 
 export type CountedGroup = Omit<
   GroupStats,
-  'offsets' | 'state' | 'waitingJoins' | 'countAssigned'
+  'offsets' | 'state' | 'waitingJoins' | 'countAssigned' | 'isUnused'
 > & {
   readonly offsetCount: number
 }
 
 export interface Census {
   readonly counts: readonly { state: string; protocol: string; count: number }[]
+  /** The groups in use. The unused ones are neither watched nor reported. */
   readonly groupCount: number
+  readonly unusedCount: number
   readonly waitingJoins: number
   /**
    * The groups whose progress is judged: those with members or a declared wait, those that have
@@ -110,8 +112,12 @@ export class GroupCensus {
       this.#scanning = undefined
     })
     // A long scan continues in the background.
-    const isLong = this.latest.reported.size < this.latest.groupCount
-    return isLong ? this.latest : this.#scanning
+    return this.#isLong ? this.latest : this.#scanning
+  }
+
+  get #isLong(): boolean {
+    const { reported, groupCount, unusedCount } = this.latest
+    return reported.size < groupCount || unusedCount > GROUPS_PER_SECOND
   }
 
   /** Visits every group, including those that are not reported, in slices. */
@@ -130,10 +136,8 @@ export class GroupCensus {
       }),
     )
     this.latest = tally.finish()
-    const { reported, groupCount } = this.latest
-    if (reported.size < groupCount) {
-      this.#reusedUntilMs = clock.monotonicMs() + (1000 * groupCount) / GROUPS_PER_SECOND
-    }
+    const count = this.latest.groupCount + this.latest.unusedCount
+    if (this.#isLong) this.#reusedUntilMs = clock.monotonicMs() + (1000 * count) / GROUPS_PER_SECOND
     return this.latest
   }
 }
@@ -178,6 +182,7 @@ class Tally {
   readonly #lowest = new Map<string, Map<number, { candidate: Candidate; offset: number }>>()
   #all: Map<string, CountedGroup> | undefined = new Map()
   #groupCount = 0
+  #unusedCount = 0
   #offsetCount = 0
   #waitingJoins = 0
 
@@ -195,6 +200,10 @@ class Tally {
     const key = `${state} ${kind}`
     if (!this.#counts.has(key)) this.#counts.set(key, { state, protocol: kind, count: 0 })
     this.#counts.get(key)!.count++
+    if (stats.isUnused) {
+      this.#unusedCount++
+      return
+    }
     const group = { groupId, kind, memberCount, rebalancingMs, offsetCount: 0 }
     for (const partitions of offsets.values()) group.offsetCount += partitions.size
     this.#groupCount++
@@ -255,6 +264,7 @@ class Tally {
     return {
       counts: [...this.#counts.values()],
       groupCount: this.#all?.size ?? this.#groupCount,
+      unusedCount: this.#unusedCount,
       waitingJoins: this.#waitingJoins,
       watched,
       reported: this.#all ?? watched,

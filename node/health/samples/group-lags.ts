@@ -93,7 +93,7 @@ export class GroupLags {
     const batch: GroupSnapshot[] = []
     let cost = 0
     for (const id of reported.keys()) {
-      const group = this.#node.groups.groupSnapshot(id)
+      const group = this.#node.groups.monitoredSnapshot(id)
       if (slices.isOver()) await slices.rest()
       // `odradek cluster verify` does not commit all that it writes, which must raise no lag alert.
       if (group === undefined || id.startsWith(VERIFY_PREFIX)) {

@@ -473,7 +473,7 @@ export class GroupSamples {
   #nextGroups(): GroupSnapshot[] {
     const groups: GroupSnapshot[] = []
     for (let budget = OFFSETS_PER_BATCH; budget > 0 && this.#due.length > 0; ) {
-      const group = this.#node.groups.groupSnapshot(this.#due.pop()!)
+      const group = this.#node.groups.monitoredSnapshot(this.#due.pop()!)
       if (group === undefined || recordsReplays(group, this.#node)) continue
       // `odradek cluster verify` reports on its own groups.
       if (group.groupId.startsWith(VERIFY_PREFIX)) continue

@@ -77,6 +77,12 @@ export const KNOWN: readonly Known[] = [
   },
   {
     request: /DescribeConfigs/,
+    path: /\.configs\.offsets\.retention\.minutes\./,
+    kafka: /10080/,
+    reason: 'offsets do not expire by age unless offsets.retention.minutes is set',
+  },
+  {
+    request: /DescribeConfigs/,
     path: /\.configs\.share\.isolation\.level\./,
     kafka: /read_uncommitted/,
     reason: 'share groups skip aborted records by default',

@@ -119,6 +119,10 @@ export class ConsumerGroup implements Group {
     return this.#tables.targets.size === 0
   }
 
+  get emptySinceMs(): number | undefined {
+    return this.members.size === 0 ? this.targetTimestampMs : undefined
+  }
+
   get canExpire(): boolean {
     return this.members.size === 0
   }
@@ -176,7 +180,7 @@ export class ConsumerGroup implements Group {
    * offsets of a quiet partition if all of its members restart.
    */
   expiryBasis(): ExpiryBasis {
-    const emptySinceMs = this.members.size === 0 ? this.targetTimestampMs : 0
+    const { emptySinceMs = 0 } = this
     return (committed) => Math.max(committed.commitTimestampMs, emptySinceMs)
   }
 

@@ -28,7 +28,14 @@ const memberValue = struct({
   subscribedTopicNames: array(string()),
 })
 
-const groupValue = struct({ epoch: int32(), metadataHash: int64({ saturates: true }) })
+/** The tag of Odradek's own field is high, to avoid collisions with Kafka's tags. */
+const EPOCH_TIMESTAMP_TAG = 10_000
+
+const groupValue = struct({
+  epoch: int32(),
+  metadataHash: int64({ saturates: true }),
+  epochTimestamp: int64({ tag: EPOCH_TIMESTAMP_TAG, saturates: true }),
+})
 
 const assignmentValue = struct({
   memberEpoch: int32(),

@@ -2,6 +2,7 @@
 import type { ScheduledTask } from '../../timers.ts'
 import type { ClusterView } from '../cluster-view.ts'
 import type { Group, GroupDetails } from '../group.ts'
+import { ELEMENT_BYTES, LIVE_GROUP_BYTES, MEMBER_BYTES } from '../group-sizes.ts'
 import { ASSIGNOR_NAME, partitionsOf } from './assignor.ts'
 import type { AssignmentValue, MemberValue, PartitionsValue, ShareGroupRecord } from './records.ts'
 
@@ -24,11 +25,13 @@ export class ShareGroup implements Group {
   readonly kind = 'share'
   readonly protocolType = 'share'
   readonly awaitingJoin = 0
-  /** As in Kafka, a share group is kept until it is deleted. */
+  /** A share group has no committed offsets. It is kept until it is deleted; see unused-groups.ts. */
   readonly canExpire = false
   readonly groupId: string
   /** 0 if the group's own record is missing. */
   epoch = 0
+  /** When the epoch last changed, or 0 if its record lacks the time. */
+  epochTimestampMs = 0
   readonly members = new Map<string, MemberValue>()
   readonly assignments = new Map<string, AssignmentValue>()
   topics: ShareTopics = new Map()
@@ -45,6 +48,19 @@ export class ShareGroup implements Group {
 
   get state(): string {
     return this.members.size === 0 ? 'Empty' : 'Stable'
+  }
+
+  /** The departure of a member and a reset both change the epoch. */
+  get emptySinceMs(): number | undefined {
+    const isEmpty = this.members.size === 0 && this.resets === 0
+    return isEmpty && this.epochTimestampMs > 0 ? this.epochTimestampMs : undefined
+  }
+
+  /** Excludes the subscriptions of the members. */
+  get sizeBytes(): number {
+    const { groupId, members, topics } = this
+    const topicBytes = (members.size + 1) * topics.size * ELEMENT_BYTES
+    return LIVE_GROUP_BYTES + groupId.length + members.size * MEMBER_BYTES + topicBytes
   }
 
   /** True if the share coordinator has yet to create or delete some state. */
@@ -99,8 +115,9 @@ export class ShareGroup implements Group {
     return { protocol: ASSIGNOR_NAME, generation: this.epoch, leaderId: null, members }
   }
 
-  epochRecord(epoch: number): ShareGroupRecord {
-    return { type: 'share-group', group: this.groupId, value: { epoch, metadataHash: 0 } }
+  epochRecord(epoch: number, epochTimestamp: number): ShareGroupRecord {
+    const value = { epoch, metadataHash: 0, epochTimestamp }
+    return { type: 'share-group', group: this.groupId, value }
   }
 
   /** Returns the record that replaces `topics`. */

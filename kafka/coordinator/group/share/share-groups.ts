@@ -118,7 +118,7 @@ export class ShareGroups implements ShareGroupsPort {
       const group = share.findOrNew(groupId)
       const topics = group instanceof ShareGroup && withTopics(group, [topic], this.#deps.cluster)
       if (!topics) return confirm(NONE)
-      const records = [group.epochRecord(group.epoch + 1), group.topicsRecord(topics)]
+      const records = [share.nextEpoch(group), group.topicsRecord(topics)]
       return { records, response: NONE, isAtomic: true }
     }, Number)
     const group = shard.state?.share.get(groupId)

@@ -223,7 +223,7 @@ export class ShareOffsets {
       const group = ifMissing === 'create' ? share.findOrNew(groupId) : share.find(groupId)
       if (!(group instanceof ShareGroup)) return response(group)
       if (group.members.size > 0) return response(notEmpty(groupId))
-      const records = [group.epochRecord(group.epoch + 1)]
+      const records = [share.nextEpoch(group)]
       const topics = change(group)
       if (topics !== undefined) records.push(group.topicsRecord(topics))
       return { records, response: undefined, isAtomic: true }

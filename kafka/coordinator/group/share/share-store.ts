@@ -21,7 +21,7 @@ import { confirm, type Decision, response } from '../../decision.ts'
 import type { ShardPort } from '../../shard.ts'
 import { ScheduledTask } from '../../timers.ts'
 import type { GroupDirectory, GroupStore } from '../group.ts'
-import { ELEMENT_BYTES, LIVE_GROUP_BYTES, MEMBER_BYTES } from '../group-sizes.ts'
+import { ELEMENT_BYTES } from '../group-sizes.ts'
 import type { Client, GroupDeps } from '../options.ts'
 import type { GroupRecord } from '../records.ts'
 import { isShareGroupRecord, type MemberValue, type ShareGroupRecord } from './records.ts'
@@ -72,9 +72,11 @@ export class ShareStore implements GroupStore<ShareGroup> {
   replay(record: GroupRecord): void {
     if (!isShareGroupRecord(record)) return
     const group = this.#groups.get(record.group) ?? new ShareGroup(record.group)
-    this.sizeBytes -= sizeOf(this.#groups.get(record.group))
-    if (record.type === 'share-group') group.epoch = record.value?.epoch ?? 0
-    else if (record.type === 'share-partitions') group.topics = topicsOf(record.value)
+    this.sizeBytes -= this.#groups.get(record.group)?.sizeBytes ?? 0
+    if (record.type === 'share-group') {
+      group.epoch = record.value?.epoch ?? 0
+      group.epochTimestampMs = record.value?.epochTimestamp ?? 0
+    } else if (record.type === 'share-partitions') group.topics = topicsOf(record.value)
     else if (record.type === 'share-assignment') {
       if (record.value === null) group.assignments.delete(record.memberId)
       else group.assignments.set(record.memberId, record.value)
@@ -88,13 +90,25 @@ export class ShareStore implements GroupStore<ShareGroup> {
     const rows = group.members.size + group.assignments.size + group.topics.size
     if (group.epoch === 0 && rows === 0) this.#groups.delete(record.group)
     else this.#groups.set(record.group, group)
-    this.sizeBytes += sizeOf(this.#groups.get(record.group))
+    this.sizeBytes += this.#groups.get(record.group)?.sizeBytes ?? 0
   }
 
   activate(): void {
     this.#isActive = true
     for (const group of this.#groups.values()) {
       for (const memberId of group.members.keys()) this.#renewSession(group, memberId)
+    }
+  }
+
+  nextEpoch(group: ShareGroup): ShareGroupRecord {
+    return group.epochRecord(group.epoch + 1, this.#deps.clock.nowMs())
+  }
+
+  /** Gives the present time to each group whose record lacks one, which counts as a use. */
+  *addTimestamps(): Generator<GroupRecord[]> {
+    for (const group of this.#groups.values()) {
+      const isMissing = group.epoch > 0 && group.epochTimestampMs === 0
+      yield isMissing ? [group.epochRecord(group.epoch, this.#deps.clock.nowMs())] : []
     }
   }
 
@@ -127,7 +141,7 @@ export class ShareStore implements GroupStore<ShareGroup> {
     if (failure !== undefined) return confirm(failure)
     if (memberEpoch === LEAVE_EPOCH) {
       const left = { errorCode: NONE, memberId, memberEpoch, heartbeatIntervalMs: 0 }
-      return { records: removal(group, memberId), response: left, isAtomic: true }
+      return { records: this.#removal(group, memberId), response: left, isAtomic: true }
     }
     const known = group.members.get(memberId)
     this.#renewSession(group, memberId)
@@ -177,7 +191,7 @@ export class ShareStore implements GroupStore<ShareGroup> {
       !isSame(names, known?.subscribedTopicNames) ||
       (isReassigned && current?.memberEpoch === group.epoch)
     const epoch = group.epoch + Number(isBumped)
-    const records: ShareGroupRecord[] = isBumped ? [group.epochRecord(epoch)] : []
+    const records: ShareGroupRecord[] = isBumped ? [this.nextEpoch(group)] : []
     if (!isSame(member, known)) records.push({ type: 'share-member', ...key, value: member })
     if (epoch !== current?.memberEpoch) {
       const epochs = { memberEpoch: epoch, previousMemberEpoch: memberEpoch }
@@ -204,6 +218,10 @@ export class ShareStore implements GroupStore<ShareGroup> {
     }
   }
 
+  #removal(group: ShareGroup, memberId: string): ShareGroupRecord[] {
+    return [...memberTombstones(group.groupId, memberId), this.nextEpoch(group)]
+  }
+
   /** Restarts the member's session timer, or stops it if the member is gone. */
   #renewSession(group: ShareGroup, memberId: string): void {
     const { timers } = this.#port
@@ -227,23 +245,16 @@ export class ShareStore implements GroupStore<ShareGroup> {
     })
     // The timer fires again if the log rejects the records.
     this.#renewSession(group, memberId)
-    this.#port.apply({ records: removal(group, memberId), response: undefined, isAtomic: true })
+    this.#port.apply({
+      records: this.#removal(group, memberId),
+      response: undefined,
+      isAtomic: true,
+    })
   }
-}
-
-function sizeOf(group: ShareGroup | undefined): number {
-  if (group === undefined) return 0
-  const { groupId, members, topics } = group
-  const topicBytes = (members.size + 1) * topics.size * ELEMENT_BYTES
-  return LIVE_GROUP_BYTES + groupId.length + members.size * MEMBER_BYTES + topicBytes
 }
 
 function subscriptionBytes(member: MemberValue | null | undefined): number {
   return (member?.subscribedTopicNames.length ?? 0) * ELEMENT_BYTES
-}
-
-function removal(group: ShareGroup, memberId: string): ShareGroupRecord[] {
-  return [...memberTombstones(group.groupId, memberId), group.epochRecord(group.epoch + 1)]
 }
 
 function memberTombstones(group: string, memberId: string): ShareGroupRecord[] {

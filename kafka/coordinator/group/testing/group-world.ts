@@ -78,6 +78,7 @@ export class GroupWorld {
       options: { ...DEFAULT_GROUP_OPTIONS, initialRebalanceDelayMs: 0, ...rest },
       cluster: this.cluster,
       admitState: (...request) => this.admitState(...request),
+      budgetBytes: () => this.budgetBytes,
       heapShortage: () => this.heapShortage,
       admit: async (admission) => this.admit(admission),
       stateTopic: {
@@ -92,6 +93,7 @@ export class GroupWorld {
   }
 
   admitState: AdmitState = () => undefined
+  budgetBytes = Number.POSITIVE_INFINITY
   heapShortage: string | undefined
   /** Applies to all partitions. */
   logStartOffset = 0

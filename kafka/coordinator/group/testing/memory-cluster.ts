@@ -28,6 +28,10 @@ export class MemoryCluster implements ClusterView {
     return [...this.topics.keys()]
   }
 
+  isQueueOf(): boolean {
+    return false
+  }
+
   featureLevel(feature: GroupFeature): number {
     return this.features.get(feature) ?? 0
   }
