@@ -173,6 +173,7 @@ export class Node extends Components {
     store.startMaintenance((log) => partitions.find(log.topic, log.partition)?.watermark.sure, {
       // Mutation test: retention-by-local-clock
       expiryTimeMs: () => member.mesh.time.nowMs(),
+      appendClock: member.mesh.time.asScheduleClock(),
       holdOf: (...log) => this.coordinators.shares.queues.holdOf(...log),
       // The source of a mirror is like an offline replica, which `mirror back` brings up to date.
       areAllInSync: (topic, index) =>

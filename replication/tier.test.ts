@@ -185,16 +185,16 @@ describe('replication/tier', () => {
       parts: [],
     }
     const responses = (stage: string, mirrorId = ''): number[] => {
-      tier.update(undefined, '', { stage, source, restoredMs: 0, mirrorId, hasGaps: false })
+      tier.update(undefined, '', { stage, source, mirrorId, hasGaps: false })
       return [
-        writes.appendRestored(batchAt(partition.logEndOffset, 'a1')),
+        writes.appendRestored(batchAt(partition.logEndOffset, 'a1'), []),
         writes.appendError(1),
         reads.checkReader(-1),
       ]
     }
     assert.deepEqual(responses('copying'), [0, NOT_LEADER_OR_FOLLOWER, NOT_LEADER_OR_FOLLOWER])
     assert.deepEqual(responses('copying', 'mirror'), [0, NOT_LEADER_OR_FOLLOWER, 0])
-    assert.throws(() => writes.appendRestored(Buffer.alloc(100)), CorruptionError)
+    assert.throws(() => writes.appendRestored(Buffer.alloc(100), []), CorruptionError)
     assert.deepEqual(responses('done'), [NOT_LEADER_OR_FOLLOWER, 0, 0])
   })
 

@@ -20,7 +20,6 @@ const COPY_RETRY_MS = 1000
 interface Restore {
   readonly stage: string
   readonly source: PartitionCopy
-  readonly restoredMs: number
   readonly mirrorId: string
   readonly hasGaps: boolean
 }
@@ -91,7 +90,7 @@ export class ReplicaTier {
   /** Applies the metadata. It must precede any change of role from the same image. */
   update(pointer: TierPointer | undefined, recoveryId: string, restore?: Restore): void {
     const restoring = restore?.stage === 'done' ? undefined : restore?.source
-    this.#replica.log.retention.retainedSinceMs = restoring ? Infinity : (restore?.restoredMs ?? 0)
+    this.#replica.log.retention.isSuspended = restoring !== undefined
     if (pointer?.recoveryId !== this.#pointer?.recoveryId) this.close()
     this.#pointer = pointer
     this.#restoring = restoring

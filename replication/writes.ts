@@ -27,11 +27,13 @@ import {
   POLICY_VIOLATION,
   REQUEST_TIMED_OUT,
 } from '../base/wire/errors.ts'
+import type { AppendMark } from '../storage/log/state/append-times.ts'
 import {
   type AppendContext,
   type AppendOutcome,
   rejectAppend,
 } from '../storage/log/write/append-outcome.ts'
+import { NO_HISTORY } from '../storage/log/write/appender.ts'
 import type { FollowerRole } from './follower/follower-role.ts'
 import { type AckWaiter, AckWaiters } from './leader/delayed-produce.ts'
 import type { Handover } from './leader/handover.ts'
@@ -175,12 +177,12 @@ export class ReplicaWrites {
    * Appends the batches of a backup with their offsets, under the conditions of an acks=all append.
    * Returns an error code. Throws CorruptionError for invalid batches.
    */
-  appendRestored(batches: Buffer): number {
+  appendRestored(batches: Buffer, appendTimes: readonly AppendMark[]): number {
     const { log, tier } = this.#replica
     const rejection = tier.restoring ? this.#leaderError(-1) : NOT_LEADER_OR_FOLLOWER
     if (rejection !== 0) return rejection
     try {
-      log.appendAsFollower(batches, 0, batches.length)
+      log.appendAsFollower(batches, 0, batches.length, { ...NO_HISTORY, appendTimes })
       return 0
     } catch (error) {
       if (!(error instanceof StorageError)) throw error

@@ -94,7 +94,7 @@ async function handle(
 
 /** Waits until the broker has applied retention, twice, so that one whole pass has run. */
 async function awaitRetention(name: string): Promise<void> {
-  await create(name, { 'retention.ms': `${DAY_MS}` })
+  await create(name, { 'retention.ms': '1' })
   for (let count = 1; count <= 2; count++) {
     await send(name, 'old', OLD_MS)
     await until(

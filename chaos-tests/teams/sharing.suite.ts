@@ -184,15 +184,6 @@ function isolationTests(): void {
 }
 
 function roleTests(): void {
-  it('lets a writer produce an old record without a denial in the audit log', async () => {
-    await root.admin.createTopics(['history'])
-    await using _ = await addUser('historian', 'write topic history')
-    const line = 'produce history -i json {"value":"v","timestamp":1000}'
-    assert.equal((await nodes.run('historian', line)).code, 0)
-    assert.match(await nodes.admin(line), /beyond its retention/)
-    assert.doesNotMatch(nodes.log, /audit.access_denied.*User:historian.*describeConfigs/)
-  })
-
   for (const creator of ['first', 'admin']) {
     it(`serves the six queue roles on a topic that ${creator} has created`, async () => {
       const name = `jobs-${creator}`

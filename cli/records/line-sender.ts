@@ -1,7 +1,6 @@
 /** Sends the records of `produce`, and keeps count so that a failure can say how far it got. */
 import { UserError } from '../../base/errors.ts'
 import { MESSAGE_TOO_LARGE } from '../../base/wire/errors.ts'
-import type { ExpiredRecords } from '../../libraries/client/admin/expired-records.ts'
 import { ClientError, KafkaError } from '../../libraries/client/errors.ts'
 import { type Producer, type ProducerRecord, sizeOf } from '../../libraries/client/producer.ts'
 import { exitCodeOf } from '../client/session.ts'
@@ -21,11 +20,9 @@ export class LineSender {
   isWaiting = false
   readonly #producer: Producer
   readonly #topic: string
-  readonly #expired: ExpiredRecords
   #acceptedBytes = -1
 
-  constructor(producer: Producer, topic: string, expired: ExpiredRecords) {
-    this.#expired = expired
+  constructor(producer: Producer, topic: string) {
     this.#producer = producer
     this.#topic = topic
   }
@@ -60,8 +57,6 @@ export class LineSender {
     } finally {
       this.isWaiting = false
     }
-    const oldestMs = records.reduce((ms, one) => Math.min(ms, one.timestampMs ?? ms), Infinity)
-    await this.#expired.check(this.#topic, oldestMs)
   }
 
   async #sendTogether(lines: readonly Line[]): Promise<void> {

@@ -62,12 +62,6 @@ function limitOf(settings: Settings, name: string): number {
   return value < 0 ? Number.POSITIVE_INFINITY : value
 }
 
-/** The time from which retention may delete the first of the records, or Infinity. */
-export function expiryMsOf({ oldestMs }: Survey, settings: Settings): number {
-  if (!hasPolicy(settings, 'delete')) return Number.POSITIVE_INFINITY
-  return oldestMs + limitOf(settings, 'retention.ms')
-}
-
 export function dateOf(timestampMs: number): string {
   const date = new Date(timestampMs)
   return Number.isNaN(date.getTime()) ? `${timestampMs} ms` : date.toISOString()
@@ -105,7 +99,6 @@ export function obstaclesTo(
     add('deleted', 'cleanup.policy', 'delete', 'deletes all but the last record of each key')
   }
   if (hasPolicy(settings, 'delete') || found.length > 0) {
-    if (isOlderThan('retention.ms')) add('deleted', 'retention.ms', '-1', `deletes ${oldest}`)
     if (exceeds('retention.bytes', sizeBytes)) {
       add('deleted', 'retention.bytes', '-1', `may not hold the records (up to ${sizeBytes} bytes)`)
     } else if (exceeds('retention.bytes', sizeBytes + existingBytes)) {

@@ -82,7 +82,6 @@ describe('cli/restore/target-topic', () => {
       size: fc.constantFrom(1, 5000),
     })
     const settings = fc.subarray([
-      'retention.ms=-1',
       'retention.bytes=4000',
       'cleanup.policy=compact,delete',
       'cleanup.policy=compact',
@@ -122,7 +121,6 @@ describe('cli/restore/target-topic', () => {
           assert.equal(new Set(sent.map(({ key }) => key)).size, sent.length)
         }
         if (!policy.includes('delete')) return
-        assert.ok(value('retention.ms') === '-1' || sent.every(({ days }) => days > -6))
         assert.ok(value('retention.bytes') !== '4000' || sent.every(({ size }) => size < 4000))
       })
       await fc.assert(property, { numRuns: 60 })

@@ -32,7 +32,6 @@ export interface Source {
 
 export interface Assessment {
   readonly partitionCount: number
-  readonly settings: Settings
   readonly obstacles: readonly Obstacle[]
 }
 
@@ -55,7 +54,7 @@ export async function assess(cluster: Cluster, source: Source, to: Target): Prom
   const settings = await settingsOf(cluster, topic)
   if (settings === undefined) {
     const reason = `the settings of ${topic} are unknown without the DescribeConfigs permission`
-    return { partitionCount, settings: new Map(), obstacles: [{ effect: 'deleted', reason }] }
+    return { partitionCount, obstacles: [{ effect: 'deleted', reason }] }
   }
   const isLimited = Number(settings.get('retention.bytes') ?? -1) >= 0
   const obstacles = obstaclesOf(
@@ -65,7 +64,7 @@ export async function assess(cluster: Cluster, source: Source, to: Target): Prom
     isLimited ? await sizeOf(cluster, to) : 0,
   )
   if (hasPolicy(settings, 'compact')) obstacles.push(...(await overwrites(cluster, source, to)))
-  return { partitionCount, settings, obstacles }
+  return { partitionCount, obstacles }
 }
 
 /** Returns the effective settings, or undefined if this user may not read them. */

@@ -148,7 +148,8 @@ const KAFKA_TOPIC_SETTINGS: readonly TopicSetting[] = [
     broker: 'log.retention.bytes',
   }).is('The size of a partition above which its oldest segments are deleted. -1 means no limit.'),
   long('retention.ms', { log: 'retentionMs' }, atLeast(-1), { level: 0 }).is(
-    'How long records are kept before their segment is deleted. -1 means no limit.',
+    'How long a record is kept after its append, or after its timestamp if that is later. -1 ' +
+      'means no limit.',
     {
       synonyms: [
         'log.retention.ms',

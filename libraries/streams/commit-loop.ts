@@ -5,7 +5,6 @@
 
 import type { Timer } from '../../base/clock.ts'
 import { commandOf } from '../../base/shell-command.ts'
-import { ExpiredRecords } from '../client/admin/expired-records.ts'
 import { AtLeastOnce, type Committer, ExactlyOnce } from './committer.ts'
 import type { Membership } from './membership.ts'
 import { keyOf, type Output, type Position, type TopicPartition } from './partition.ts'
@@ -49,7 +48,6 @@ export class CommitLoop {
   readonly #membership: Membership
   readonly #listener: CommitListener
   readonly #purge: Purge
-  readonly #expired: ExpiredRecords
   /** The last known committed offset of each partition, or undefined if it has none. */
   readonly #groupOffsets = new Map<string, number | undefined>()
   /** Partitions that are open but for which this instance has not yet committed an offset. */
@@ -63,15 +61,12 @@ export class CommitLoop {
   #isHolding = false
 
   constructor(run: RunContext, membership: Membership, listener: CommitListener) {
-    const { cluster, app, options } = run
+    const { app, options } = run
     const { member, identity } = membership
     this.#run = run
     this.#membership = membership
     this.#listener = listener
     this.#purge = new Purge(run)
-    this.#expired = new ExpiredRecords(cluster, (line, topic) => {
-      options.log(line, { event: 'streams.results_expired', topic })
-    })
     this.committer =
       options.guarantee === 'exactly-once'
         ? new ExactlyOnce(run, member, `${app.name}-${identity.id}`)
@@ -203,14 +198,9 @@ export class CommitLoop {
   }
 
   #onWritten(outputs: readonly Output[]): void {
-    const oldestMs = new Map<string, number>()
-    for (const { topic, record, isWatermark } of outputs) {
-      if (isWatermark === true) continue
-      this.#run.stats.recordsOut.add(topic)
-      const { timestampMs = Infinity } = record
-      if (timestampMs < (oldestMs.get(topic) ?? Infinity)) oldestMs.set(topic, timestampMs)
+    for (const { topic, isWatermark } of outputs) {
+      if (isWatermark !== true) this.#run.stats.recordsOut.add(topic)
     }
-    for (const [topic, timestampMs] of oldestMs) void this.#expired.check(topic, timestampMs)
   }
 
   #logSlowCommit(outputs: readonly Output[]): void {

@@ -185,8 +185,8 @@ function checkTopic(deps: BackupDeps, backup: Summary, topic: SavedTopic, replic
   )
   if (log.isDeleted && log.retentionMs >= 0 && hasExpired) {
     warnings.push(
-      `Topic ${name} has records older than its retention.ms of ${log.retentionMs}; they are ` +
-        'kept for that long after the restore',
+      `Topic ${name} has records older than its retention.ms of ${log.retentionMs}; to keep ` +
+        'them, restore it with --topic and --config retention.ms=-1',
     )
   }
   const isLarger = partitions.some(({ copy }) => copy.sizeBytes > log.retentionBytes)

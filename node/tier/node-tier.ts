@@ -305,7 +305,6 @@ export function termOf(partition: Partition, member: NodeTierDeps['member']): Le
     nodeId: member.settings().nodeId,
     controller: member.client,
     image: () => member.quorum.image,
-    nowMs: () => member.mesh.time.asClock().nowMs(),
     brokerEpoch: () => member.brokerEpoch(member.quorum.image),
   })
 }

@@ -11,7 +11,7 @@ import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
 import { changeTier, finishRestore } from '../../kafka/metadata/tier/tier-changes.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import type { Partition } from '../../replication/partition.ts'
-import type { CorruptRange } from '../../storage/log/partition-log.ts'
+import type { AppendMark, CorruptRange } from '../../storage/log/partition-log.ts'
 import type { RestoredTerm } from '../../storage/tier/backup/restore.ts'
 import type { Scrubber } from '../../storage/tier/scrubber.ts'
 import type { TierChange } from '../../storage/tier/tiering.ts'
@@ -25,7 +25,6 @@ export interface TermDeps {
   readonly controller: ControllerPort
   image(): MetadataImage
   brokerEpoch(): number
-  nowMs(): number
 }
 
 export class LeaderTerm implements RestoredTerm {
@@ -101,8 +100,8 @@ export class LeaderTerm implements RestoredTerm {
     return accepted(this.#deps.controller.ask(changeTier, request))
   }
 
-  append(batches: Buffer): number {
-    return this.#partition.writes.appendRestored(batches)
+  append(batches: Buffer, appendTimes: readonly AppendMark[]): number {
+    return this.#partition.writes.appendRestored(batches, appendTimes)
   }
 
   committed(offset: number): Promise<void> {
@@ -110,8 +109,7 @@ export class LeaderTerm implements RestoredTerm {
   }
 
   finishRestore(): Promise<void> {
-    const request = { ...this.#sender, restoredMs: Math.floor(this.#deps.nowMs()) }
-    return accepted(this.#deps.controller.ask(finishRestore, request))
+    return accepted(this.#deps.controller.ask(finishRestore, this.#sender))
   }
 
   get #sender() {

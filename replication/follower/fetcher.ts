@@ -346,6 +346,10 @@ export class Fetcher implements LeaderSink, Flushable {
     if (followed !== undefined) followed.liveFrom = liveFrom
   }
 
+  onAppendTime(handle: number, endOffset: number, timeMs: number): void {
+    this.#byHandle.get(handle)?.onAppendTime({ endOffset, timeMs })
+  }
+
   onEpoch(handle: number, epoch: number, startOffset: number): void {
     const followed = this.#byHandle.get(handle)
     if (followed === undefined || followed.onEpoch({ epoch, startOffset })) return

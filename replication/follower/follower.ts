@@ -6,7 +6,7 @@
 
 import { assert } from '../../base/assert.ts'
 import { baseOffsetAt, lastOffsetDeltaAt, RECORDS_AT } from '../../base/wire/batch/batch-layout.ts'
-import type { EpochStart, LeaderHistory } from '../../storage/log/partition-log.ts'
+import type { AppendMark, EpochStart, LeaderHistory } from '../../storage/log/partition-log.ts'
 import type { Partition } from '../partition.ts'
 import type { FollowLink } from '../role.ts'
 import type { Subscribe } from '../stream/messages.ts'
@@ -29,6 +29,7 @@ export class Followed implements FollowLink, LeaderHistory {
   heardHandle = 0
   liveFrom = 0
   epochStarts: EpochStart[] = []
+  appendTimes: AppendMark[] = []
   /**
    * True if `handle` identifies a request to leave the ISR instead of a subscription. The leader
    * responds once the replica has been removed from the ISR.
@@ -53,6 +54,7 @@ export class Followed implements FollowLink, LeaderHistory {
     const position = log.integrity.needsRefetch ? 0 : this.partition.position
     assert(position <= log.logEndOffset, 'a position is within the log')
     this.epochStarts = []
+    this.appendTimes = []
     return {
       handle,
       topicId,
@@ -138,6 +140,15 @@ export class Followed implements FollowLink, LeaderHistory {
     if (start.startOffset <= log.logEndOffset) this.epochStarts.length = 0
     this.epochStarts.push(start)
     return log.integrity.needsRefetch || log.adoptEpoch(start)
+  }
+
+  onAppendTime(mark: AppendMark): void {
+    const { logEndOffset } = this.partition
+    // A follower that stays behind must not collect the marks that it has passed.
+    if ((this.appendTimes[0]?.endOffset ?? Infinity) <= logEndOffset) {
+      this.appendTimes = this.appendTimes.filter(({ endOffset }) => endOffset > logEndOffset)
+    }
+    this.appendTimes.push(mark)
   }
 
   /** Handles a fetch offset that is outside the leader's log. */

@@ -278,6 +278,18 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     }
   }
 
+  /** Dates the records that follow. A follower that keeps up dates them itself. */
+  #sendAppendTimes(subscription: Subscription): void {
+    const { appendTimes } = subscription.partition.log
+    const fromOffset = Math.max(subscription.nextOffset, subscription.sentTimesTo)
+    if (appendTimes.endOffset <= fromOffset || this.#revision < 2) return
+    subscription.sentTimesTo = appendTimes.endOffset
+    for (const { endOffset, timeMs } of appendTimes.between(fromOffset)) {
+      this.#writer.appendTime(subscription.handle, endOffset, timeMs)
+      if (this.#writer.sizeBytes >= MESSAGE_BYTES) this.#send(this.#writer.take())
+    }
+  }
+
   onPosition(handle: number, position: number, logStartOffset: number): void {
     const parked = this.#parked.get(handle)
     if (parked !== undefined) {
@@ -416,6 +428,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
         scheduler.put(subscription, lane)
         break
       }
+      this.#sendAppendTimes(subscription)
       if (!isInTail && plan.isCold) {
         if (scheduler.beginRead(subscription, lane)) this.#readCold(subscription)
         continue

@@ -30,6 +30,8 @@ export class Subscription implements Feed, Scheduled {
   sentTombstones = 0
   /** The last epoch sent for `LeaderSink.onEpoch`. */
   sentEpoch = -1
+  /** The last offset sent for `LeaderSink.onAppendTime`. */
+  sentTimesTo = 0
   /** The last offset that was looked up on the thread pool. */
   prefetchedOffset = -1
   readonly plan = new ReadPlan()

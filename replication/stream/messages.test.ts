@@ -33,6 +33,7 @@ function leader(said: unknown[][]): LeaderSink {
     onDiverged: (...all) => said.push(['diverged', ...all]),
     onTombstones: (...all) => said.push(['tombstones', ...all]),
     onEpoch: (...all) => said.push(['epoch', ...all]),
+    onAppendTime: (...all) => said.push(['appendTime', ...all]),
     onProducers: (...all) => said.push(['producers', ...all]),
   }
 }

@@ -13,10 +13,10 @@ import { readInt64, readUuid, writeInt64, writeUuid } from '../../base/bytes.ts'
 export const FORMAT = 1
 export const HEADER_BYTES = 1
 /**
- * Tells the leader which entries the follower can read: 1 adds PRODUCERS and EPOCH. It is sent as
- * the position of handle 0, which a leader of revision 0 ignores.
+ * Tells the leader which entries the follower can read: 1 adds PRODUCERS and EPOCH, and 2 adds
+ * APPEND_TIME. It is sent as the position of handle 0.
  */
-const REVISION = 1
+const REVISION = 2
 
 const HELLO = 1
 const CREDIT = 2
@@ -30,6 +30,7 @@ const DIVERGED = 18
 const TOMBSTONES = 19
 const PRODUCERS = 20
 const EPOCH = 21
+const APPEND_TIME = 22
 
 const UUID_BYTES = 16
 const HELLO_BYTES = 1 + 4 + 8 + 4
@@ -43,6 +44,7 @@ export const DATA_HEADER_BYTES = 1 + 4 + 8 + 8 + 4
 const ENDED_BYTES = 1 + 4 + 2 + 8 + 8
 const EPOCH_BYTES = 1 + 4 + 4 + 8
 const OFFSET_BYTES = 1 + 4 + 8
+const APPEND_TIME_BYTES = 1 + 4 + 8 + 8
 
 /** A follower's request to replicate a partition, with the state of its log. */
 export interface Subscribe {
@@ -108,6 +110,8 @@ export interface LeaderSink {
   onProducers(handle: number, liveFrom: number): void
   /** Where an epoch begins in the leader's log. Sent in order, and before any gap that it is in. */
   onEpoch(handle: number, epoch: number, startOffset: number): void
+  /** One of the leader's `AppendMark`s. Sent in order, and before the records that it dates. */
+  onAppendTime(handle: number, endOffset: number, timeMs: number): void
 }
 
 /** Builds a message from entries in a reusable buffer. `take` returns the message. */
@@ -213,6 +217,13 @@ export class MessageWriter {
 
   producers(handle: number, liveFrom: number): void {
     this.#offset(PRODUCERS, handle, liveFrom)
+  }
+
+  appendTime(handle: number, endOffset: number, timeMs: number): void {
+    const at = this.#entry(APPEND_TIME, APPEND_TIME_BYTES)
+    this.#buffer.writeUInt32BE(handle, at)
+    writeInt64(this.#buffer, endOffset, at + 4)
+    writeInt64(this.#buffer, timeMs, at + 12)
   }
 
   #offset(type: number, handle: number, offset: number): void {
@@ -351,6 +362,8 @@ export function readLeaderMessage(message: Buffer, sink: LeaderSink): void {
       sink.onProducers(handle, readOffset(message, from + 4))
     } else if (type === EPOCH) {
       sink.onEpoch(handle, message.readInt32BE(from + 4), readOffset(message, from + 8))
+    } else if (type === APPEND_TIME) {
+      sink.onAppendTime(handle, readOffset(message, from + 4), readOffset(message, from + 12))
     } else if (type === TOMBSTONES) {
       sink.onTombstones(handle, readOffset(message, from + 4))
     } else {
@@ -396,6 +409,8 @@ function sizeOfLeaderEntry(type: number): number {
     case TOMBSTONES:
     case PRODUCERS:
       return OFFSET_BYTES
+    case APPEND_TIME:
+      return APPEND_TIME_BYTES
     default:
       throw new RangeError(`unknown entry type ${type} from a leader`)
   }

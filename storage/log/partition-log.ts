@@ -19,6 +19,7 @@ import { type FoundOffset, searchMaxTimestamp, searchTime } from './read/time-se
 import { adoptEpoch } from './recovery/gap-epochs.ts'
 import { newState, openState } from './recovery/recovery.ts'
 import { LogRepair } from './repair/log-repair.ts'
+import type { AppendTimes } from './state/append-times.ts'
 import { type EpochEnd, type EpochStart, startsOf } from './state/leader-epochs.ts'
 import type { LogOffsets } from './state/log-offsets.ts'
 import type { LogOptions, LogState, NewLogOptions } from './state/log-state.ts'
@@ -40,6 +41,7 @@ export type { ActiveProducer } from './producers/producer-state.ts'
 export { ReadPlan } from './read/reader.ts'
 export type { FoundOffset } from './read/time-search.ts'
 export type { CorruptRange } from './segment/corrupt-ranges.ts'
+export type { AppendMark } from './state/append-times.ts'
 export type { EpochEnd, EpochStart } from './state/leader-epochs.ts'
 export type { LogDeps, LogOptions } from './state/log-state.ts'
 export { type AppendContext, AppendOutcome } from './write/append-outcome.ts'
@@ -72,6 +74,9 @@ export class PartitionLog implements CleanableLog {
     | 'liveFrom'
   >
   readonly tombstones: Pick<Tombstones, 'from' | 'adopt'>
+  readonly appendTimes: Readonly<
+    Pick<AppendTimes, 'endOffset' | 'between' | 'latest' | 'sample' | 'requireSave'>
+  >
   readonly integrity: Integrity
   readonly retention: RetentionPolicy
   readonly upkeep: Housekeeping
@@ -93,6 +98,7 @@ export class PartitionLog implements CleanableLog {
     this.directory = state.directory
     this.producers = state.producers
     this.tombstones = state.tombstones
+    this.appendTimes = state.appendTimes
     this.integrity = state.integrity
     this.offsets = state.offsets
     this.retries = state.retries

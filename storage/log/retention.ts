@@ -18,7 +18,6 @@ export function isExpired(
   ageMs: number,
   remainingBytes: number,
 ): 'time' | 'size' | undefined {
-  if (ageMs === Number.NEGATIVE_INFINITY) return undefined // See `RetentionPolicy.retainedSinceMs`.
   if (isDeleted && retentionMs >= 0 && ageMs > retentionMs) return 'time'
   return isDeleted && retentionBytes >= 0 && remainingBytes >= retentionBytes ? 'size' : undefined
 }

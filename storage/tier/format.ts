@@ -4,6 +4,7 @@
  */
 import { crc32c } from '../../base/crc32c.ts'
 import type { Random } from '../../base/random.ts'
+import type { AppendMark } from '../log/state/append-times.ts'
 import type { EpochStart } from '../log/state/leader-epochs.ts'
 
 const FORMAT_VERSION = 1
@@ -20,6 +21,8 @@ export interface Extent {
 export interface Span extends Extent {
   /** The name without its suffix, or '' for offsets that were lost before they were copied. */
   readonly name: string
+  /** When an object's last record was appended. Without it, retention counts from timestamps. */
+  readonly appendedMs?: number
 }
 
 /** Whole batches within a `.log` object. A batch's own CRC covers neither offset nor epoch. */
@@ -39,6 +42,7 @@ export interface Aborted {
 export interface ObjectIndex {
   readonly blocks: readonly BlockEntry[]
   readonly aborted: readonly Aborted[]
+  readonly appendTimes?: readonly AppendMark[]
 }
 
 /** A `.manifest` document. Its pages, followed by its objects, cover a range without a gap. */
@@ -53,7 +57,7 @@ export interface Manifest {
 export interface StoredRange extends Extent {
   /** The name of the manifest, or '' if the range is empty. */
   readonly manifest: string
-  /** The first object. */
+  /** The first object, with its `retentionTimeOf` in place of its largest timestamp. */
   readonly oldest: Extent
   readonly epochs: readonly EpochStart[]
 }
@@ -77,7 +81,7 @@ export interface PartitionCopy {
   /** The parts may reach further. */
   readonly endOffset: number
   readonly sizeBytes: number
-  /** The largest timestamp in the first object, or -1. */
+  /** The `retentionTimeOf` the first object, or -1. */
   readonly oldestTimestampMs: number
   /** Manifests whose ranges follow each other. */
   readonly parts: readonly { readonly directory: string; readonly manifest: string }[]
@@ -86,6 +90,11 @@ export interface PartitionCopy {
 export function emptyRange(offset: number): StoredRange {
   const extent = { startOffset: offset, endOffset: offset, sizeBytes: 0, maxTimestampMs: -1 }
   return { ...extent, manifest: '', oldest: extent, epochs: [] }
+}
+
+/** The time from which an object's retention counts. */
+export function retentionTimeOf(object: Extent & Pick<Span, 'appendedMs'>): number {
+  return Math.max(object.maxTimestampMs, object.appendedMs ?? -1)
 }
 
 /** Combines extents that follow each other. */

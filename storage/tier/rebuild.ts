@@ -4,6 +4,7 @@
  */
 import { isObjectError } from '../../base/object-store.ts'
 import { allOf } from '../log/concurrency.ts'
+import { latestOf } from '../log/state/append-times.ts'
 import type { Bucket } from './bucket.ts'
 import {
   extentOf,
@@ -48,8 +49,10 @@ export async function findObjects(
       const writer = parseName(name)
       if (writer === undefined || writer.offset >= range.endOffset) continue
       try {
-        const { blocks } = await bucket.getDocument<ObjectIndex>(`${directory}${name}.meta`)
-        const span = { name, ...extentOf(blocks) }
+        const key = `${directory}${name}.meta`
+        const { blocks, appendTimes } = await bucket.getDocument<ObjectIndex>(key)
+        const appended = appendTimes && { appendedMs: latestOf(appendTimes) }
+        const span = { name, ...extentOf(blocks), ...appended }
         if (span.maxTimestampMs < 0) span.maxTimestampMs = range.maxTimestampMs
         const candidate = { span, writer, checksums: blocks.map(({ crc }) => crc).join() }
         byEnd.set(span.endOffset, [...(byEnd.get(span.endOffset) ?? []), candidate])

@@ -16,6 +16,7 @@ import {
   type Manifest,
   newName,
   type ObjectIndex,
+  retentionTimeOf,
   type Span,
   type StoredRange,
   type Writer,
@@ -120,7 +121,7 @@ export class StoredLog {
     const isKept = ({ endOffset }: Extent) => endOffset > earliestOffset
     const { value: object } = await this.objects(isKept).next()
     if (!object?.name || object.startOffset >= earliestOffset) return undefined
-    const { blocks: old, aborted } = await this.index(object)
+    const { blocks: old, ...unchanged } = await this.index(object)
     const [head, ...rest] = old.filter(isKept) as [BlockEntry, ...BlockEntry[]]
     let kept = await this.read(object, head)
     while (lastOffsetAt(kept, 0) < earliestOffset) kept = kept.subarray(batchSizeAt(kept, 0))
@@ -136,7 +137,7 @@ export class StoredLog {
     const bytes = Buffer.concat(parts)
     const name = newName(startOffset, writer, this.#bucket.random)
     await this.#bucket.pace('copy', bytes.length)
-    await this.write(name, bytes, { blocks, aborted })
+    await this.write(name, bytes, { ...unchanged, blocks })
     return { ...object, name, startOffset, sizeBytes: bytes.length }
   }
 
@@ -168,7 +169,7 @@ export class StoredLog {
 
   async #summary(name: string, { pages, objects, epochs }: Manifest): Promise<StoredRange> {
     const first = pages.length > 0 ? await this.page(pages[0]!) : objects
-    const oldest = extentOf(first.slice(0, 1))
+    const oldest = { ...extentOf(first.slice(0, 1)), maxTimestampMs: retentionTimeOf(first[0]!) }
     return { ...extentOf([...pages, ...objects]), manifest: name, oldest, epochs }
   }
 

@@ -9,12 +9,14 @@ import type { Clock } from '../../base/clock.ts'
 import { isDamage, isObjectError } from '../../base/object-store.ts'
 import { Lock, type Slots } from '../log/concurrency.ts'
 import { isExpired, type RetentionHold, releasedCount } from '../log/retention.ts'
+import { NO_APPEND_TIME } from '../log/state/append-times.ts'
 import { continues, earliestOffsetOf } from './agreement.ts'
 import {
   type Extent,
   emptyRange,
   historyOf,
   parseName,
+  retentionTimeOf,
   type StoredRange,
   type TierPointer,
   tierDirectory,
@@ -129,7 +131,10 @@ export class Tiering {
     }
     if (range.manifest === '') return localOffset
     const expires = this.#retention(range)
-    const released = [range, range.oldest].find(
+    // Without the manifest, only a later append in the local log can date the last object.
+    const laterMs = log.appendTimes.latest(range.endOffset - 1, range.endOffset)
+    const whole = { ...range, appendedMs: laterMs === NO_APPEND_TIME ? Infinity : laterMs }
+    const released = [whole, range.oldest].find(
       (one) => one.endOffset <= heldOffset && expires(one),
     )
     return Math.max(localOffset, released?.endOffset ?? 0)
@@ -144,10 +149,10 @@ export class Tiering {
     const nowMs = this.#deps.expiryTimeMs()
     const isLimited = log.config.retentionBytes >= 0
     const totalBytes = range.sizeBytes + (isLimited ? localBytesFrom(log, range.endOffset) : 0)
-    return ({ sizeBytes, maxTimestampMs }, goneBytes = 0) => {
-      if (nowMs === undefined) return false
-      const ageMs = nowMs - Math.max(maxTimestampMs, log.retention.retainedSinceMs)
-      return isExpired(log.config, ageMs, totalBytes - goneBytes - sizeBytes) !== undefined
+    return (extent, goneBytes = 0) => {
+      if (nowMs === undefined || log.retention.isSuspended) return false
+      const ageMs = nowMs - retentionTimeOf(extent)
+      return isExpired(log.config, ageMs, totalBytes - goneBytes - extent.sizeBytes) !== undefined
     }
   }
 
@@ -260,7 +265,8 @@ export class Tiering {
     const upTo = endOffset ?? term.lastStableOffset()
     const nowMs = this.#deps.clock.nowMs()
     const directory = this.#directory
-    return uploadObject(this.#deps.bucket, { term, directory, writer, fromOffset, upTo, nowMs })
+    const upload = { term, directory, writer, fromOffset, upTo, nowMs, expiresAsOne: true }
+    return uploadObject(this.#deps.bucket, upload)
   }
 
   /** If a missing object has prevented a rebuild, the offset from which all others exist. */

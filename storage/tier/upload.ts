@@ -12,6 +12,7 @@ import {
 } from '../../base/wire/batch/batch-layout.ts'
 import { NONE, OFFSET_OUT_OF_RANGE } from '../../base/wire/errors.ts'
 import { type PartitionLog, ReadPlan } from '../log/partition-log.ts'
+import { type AppendMark, latestOf, NO_APPEND_TIME } from '../log/state/append-times.ts'
 import type { EpochStart } from '../log/state/leader-epochs.ts'
 import type { Bucket } from './bucket.ts'
 import {
@@ -55,7 +56,9 @@ export interface Upload {
   readonly writer: Writer
   readonly fromOffset: number
   readonly upTo: number
-  /** Stands in for the timestamp of records that have none. */
+  /** Ends the object before records that expire later, because it is deleted as a whole. */
+  readonly expiresAsOne?: boolean
+  /** Stands in for the timestamp of records that have neither that nor an append time. */
   readonly nowMs: number
 }
 
@@ -83,8 +86,10 @@ export async function uploadObject(bucket: Bucket, upload: Upload): Promise<NewO
   const extent = extentOf(object.blocks)
   const name = newName(extent.startOffset, writer, bucket.random)
   await putObject(bucket, { term, directory, name }, object)
-  const maxTimestampMs = extent.maxTimestampMs < 0 ? nowMs : extent.maxTimestampMs
-  return { span: { name, ...extent, maxTimestampMs }, epochs: object.epochs }
+  const appendedMs = latestOf(object.appendTimes)
+  const standInMs = appendedMs === NO_APPEND_TIME ? nowMs : appendedMs
+  const maxTimestampMs = extent.maxTimestampMs < 0 ? standInMs : extent.maxTimestampMs
+  return { span: { name, ...extent, maxTimestampMs, appendedMs }, epochs: object.epochs }
 }
 
 /**
@@ -103,15 +108,23 @@ export async function uploadObjectAgain(bucket: Bucket, term: Term, directory: s
   return true
 }
 
+/** The contents of an object, as they were read from the log. */
+interface LocalObject {
+  readonly bytes: Buffer
+  readonly blocks: BlockEntry[]
+  readonly epochs: EpochStart[]
+  readonly appendTimes: AppendMark[]
+}
+
 async function putObject(
   bucket: Bucket,
   { term, directory, name }: Pick<Upload, 'term' | 'directory'> & { readonly name: string },
-  { bytes, blocks }: { readonly bytes: Buffer; readonly blocks: BlockEntry[] },
+  { bytes, blocks, appendTimes }: LocalObject,
 ): Promise<void> {
   const { startOffset, endOffset } = extentOf(blocks)
   const ranges = term.log.abortedRanges(startOffset, endOffset)
   const aborted = ranges.map(({ lastStableOffset: _, ...transaction }) => transaction)
-  const index: ObjectIndex = { blocks, aborted }
+  const index: ObjectIndex = { blocks, aborted, appendTimes }
   await bucket.pace('copy', bytes.length)
   checkCurrent(term)
   await new StoredLog(bucket, directory, '').write(name, bytes, index)
@@ -120,8 +133,8 @@ async function putObject(
 
 async function readObject(
   bucket: Bucket,
-  { term, fromOffset, upTo }: Pick<Upload, 'term' | 'fromOffset' | 'upTo'>,
-) {
+  { term, fromOffset, upTo, expiresAsOne }: Omit<Upload, 'directory' | 'writer' | 'nowMs'>,
+): Promise<LocalObject> {
   const { log } = term
   const blocks: BlockEntry[] = []
   const epochs: EpochStart[] = []
@@ -139,6 +152,8 @@ async function readObject(
     const { firstBatchBytes } = plan
     if (plan.error !== NONE || firstBatchBytes === 0) break
     if (position === 0) {
+      if (expiresAsOne)
+        upTo = Math.min(upTo, log.retention.mergeableTo(plan.nextOffset, OBJECT_BYTES))
       const wantedBytes = Math.min(OBJECT_BYTES, storedBytesFrom(log, offset))
       bytes = bucket.buffers.take(Math.max(wantedBytes, firstBatchBytes))
     }
@@ -165,7 +180,9 @@ async function readObject(
   checkCurrent(term)
   // A deleted segment takes its part of the transaction index with it.
   if (fromOffset < log.reader.firstStoredOffset) throw new Superseded('the records were deleted')
-  return { bytes: bytes.subarray(0, position), blocks, epochs }
+  log.appendTimes.sample()
+  const appendTimes = log.appendTimes.between(fromOffset, blocks.at(-1)?.endOffset ?? fromOffset)
+  return { bytes: bytes.subarray(0, position), blocks, epochs, appendTimes }
 }
 
 /** Returns the largest timestamp, and adds the leader epochs that begin in the block. */

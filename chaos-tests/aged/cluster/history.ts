@@ -94,7 +94,11 @@ export async function writeHistory(
     deps: { disk, clock, probe, shared, logger: new SimLogger(() => 0), maybe: () => false },
   })
   for (const batch of batchesOf(history, nowMs)) {
-    log.appendAsFollower(batch, 0, batch.length, { liveFrom: history.batches, epochStarts: [] })
+    log.appendAsFollower(batch, 0, batch.length, {
+      liveFrom: history.batches,
+      epochStarts: [],
+      appendTimes: [],
+    })
     if (log.logEndOffset % SYNC_BATCHES !== 0) continue
     log.write()
     log.producers.forgetDecided(await log.sync())

@@ -152,7 +152,7 @@ describe('chaos-tests/sim/scenarios/backup-completeness', () => {
       assert.deepEqual(await drill.values('plain'), ['a', 'b'])
     }))
 
-  it('counts the retention of restored records from the restore, with other settings', () =>
+  it('keeps expired records if the restore sets a longer retention', () =>
     BackedUp.play('retention', async (one) => {
       const topics = ['plain', 'tiered'] as const
       for (const name of topics) {
@@ -160,9 +160,10 @@ describe('chaos-tests/sim/scenarios/backup-completeness', () => {
         await one.send(name, 'a')
       }
       await one.all.commit('billing', 'plain', 1)
+      for (const name of topics) await alter(one, name, { 'retention.ms': '10000' })
       await backUp(one)
       await one.runFor(12_000)
-      const configs = { 'retention.ms': 10_000 }
+      const configs = { 'retention.ms': 40_000 }
       for (const name of topics) {
         await one.wait(one.admin.restoreBackup({ topics: [name], as: `${name}-2`, configs }))
       }
@@ -172,7 +173,7 @@ describe('chaos-tests/sim/scenarios/backup-completeness', () => {
       await one.all.start(1, 2, 3)
       await one.runFor(3000)
       for (const name of topics) assert.deepEqual(await one.values(`${name}-2`), ['a'])
-      await one.runFor(12_000)
+      await one.runFor(30_000)
       for (const name of topics) assert.deepEqual(await one.values(`${name}-2`), [])
     }))
 

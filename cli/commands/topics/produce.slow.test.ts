@@ -53,14 +53,14 @@ describe('cli/commands/topics/produce and consume', () => {
     assert.match(String(await read('tabbed -o json')), /"key":"ann","value":"hello"/)
   })
 
-  it('sends the rows of CSV up to a bad one, and warns of their retention', async () => {
+  it('sends the rows of CSV up to a bad one', async () => {
     const file = 'id;at\r\n007;2020-01-02\r\n008;2020-01-02\r\n009;soon\r\n'
     const { code, err } = await run(
       'produce rows -p 0 -i csv --key-field id --timestamp-field at',
       file,
     )
     assert.equal(code, 1)
-    assert.match(err, /^warning: .*retention\.ms=-1`\n.*line 4: .*sent 2 records/)
+    assert.match(err, /^odradek: line 4: .*sent 2 records/)
     const { key, value, timestamp } = JSON.parse(String(await read('rows -o json -n 1')))
     assert.deepEqual(
       [key, value, timestamp],

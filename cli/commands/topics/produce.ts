@@ -2,7 +2,6 @@
 import { createReadStream } from 'node:fs'
 import { type Command, Option } from 'commander'
 import { UserError } from '../../../base/errors.ts'
-import { ExpiredRecords } from '../../../libraries/client/admin/expired-records.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { KafkaError } from '../../../libraries/client/errors.ts'
 import { Producer, type ProducerRecord } from '../../../libraries/client/producer.ts'
@@ -116,8 +115,7 @@ async function produce(this: Command, topic: string, named: string | undefined) 
     if (options.schema) await isForeignRegistry(cluster, this)
     const deliveryTimeoutMs = cluster.options.timeoutMs
     const producer = new Producer(cluster, { compression: options.compression, deliveryTimeoutMs })
-    const expired = new ExpiredRecords(cluster, (line) => printStatus(`warning: ${line}`))
-    const sender = new LineSender(producer, topic, expired)
+    const sender = new LineSender(producer, topic)
     const stopReporting = reportProgress(sender, topic)
     try {
       if (single !== undefined) await sender.send([single])

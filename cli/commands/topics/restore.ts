@@ -18,7 +18,7 @@ import { Producer, type ProducerRecord, sizeOf } from '../../../libraries/client
 import { StoredTimers } from '../../../node/share/stored-timers.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { print, printStatus } from '../../output.ts'
-import { dateOf, expiryMsOf, type Obstacle, Survey } from '../../restore/obstacles.ts'
+import { dateOf, type Obstacle, Survey } from '../../restore/obstacles.ts'
 import { originalTopicOf } from '../../restore/original-topic.ts'
 import { presentRanges } from '../../restore/present-records.ts'
 import { partitionOf, type Selection, StoredLog, type Target } from '../../restore/stored-log.ts'
@@ -115,7 +115,7 @@ export async function restore(
 
 async function append(cluster: Cluster, source: Source, target: Target, options: RestoreOptions) {
   const { log, survey, original } = source
-  const { obstacles, settings, partitionCount } = await assess(cluster, source, target)
+  const { obstacles, partitionCount } = await assess(cluster, source, target)
   const canForce = obstacles.every(({ effect }) => effect !== 'rejected')
   if (obstacles.length > 0 && !(canForce && options.force === true)) {
     throw new UserError(rejectionOf(target, obstacles, canForce))
@@ -132,10 +132,6 @@ async function append(cluster: Cluster, source: Source, target: Target, options:
   const lines = [`sent ${count} records to ${nameOf(target)}`, ...log.notes()]
   const timerLines = await sendTimers(cluster, log, target, count)
   for (const { reason } of obstacles) lines.push(`Warning: ${reason}`)
-  const expiryMs = expiryMsOf(survey, settings)
-  if (obstacles.length === 0 && Number.isFinite(expiryMs)) {
-    lines.push(`Retention will start to delete them at ${dateOf(expiryMs)}`)
-  }
   const isKeyed = survey.keylessCount < survey.count
   if (isKeyed && original.stored !== undefined && original.partitionCount !== partitionCount) {
     lines.push(

@@ -40,8 +40,6 @@ export interface RestoreImage {
   /** The leader starts copying once the positions of the groups have been restored. */
   readonly stage: 'positions' | 'copying' | 'done'
   readonly source: PartitionCopy
-  /** The time at which the restore ended, or 0. Retention counts from this time. */
-  readonly restoredMs: number
   /** The topic's name in the backup, or '' if it has the same name here. */
   readonly sourceTopic: string
   /** Not empty if the records come from a mirror's source, whose end is set at the promotion. */

@@ -114,7 +114,6 @@ export function decideAddTopic(
         backupId: '',
         sourceTopic: '',
         stage: 'positions',
-        restoredMs: 0,
         mirrorId,
         sourceTopicId,
         syncedMs: Math.floor(nowMs),

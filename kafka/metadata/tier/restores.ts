@@ -57,7 +57,6 @@ export function decideRestoreTopic(
       stage: 'positions',
       source,
       sourceTopic,
-      restoredMs: 0,
       mirrorId: '',
       sourceTopicId: '',
       syncedMs: 0,

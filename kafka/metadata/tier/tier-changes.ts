@@ -56,12 +56,11 @@ export const changeTier = defineNodeApi({
 export const finishRestore = defineNodeApi({
   key: 10_021,
   name: 'FinishRestore',
-  request: struct({ ...leader, restoredMs: int64({ tag: 0 }) }),
+  request: struct(leader),
   response,
 })
 
-type FinishRequest = Infer<typeof finishRestore.request>
-type FromLeader = Omit<FinishRequest, 'restoredMs'>
+type FromLeader = Infer<typeof finishRestore.request>
 
 const rejected = (errorCode: number): Decision<number> => ({ records: [], result: errorCode })
 
@@ -109,19 +108,13 @@ export function decideTierChange(
 }
 
 /** The new epoch makes the leader open the partition for its coordinator or its queue. */
-export function decideFinishRestore({ image }: View, request: FinishRequest): Decision<number> {
-  const { topicId, partitionIndex, restoredMs } = request
+export function decideFinishRestore({ image }: View, request: FromLeader): Decision<number> {
+  const { topicId, partitionIndex } = request
   const partition = ledPartition(image, request)
   if (typeof partition === 'number') return rejected(partition)
   const { restore } = partition
   if (restore?.stage !== 'copying') return rejected(INVALID_UPDATE_VERSION)
   const source = { ...restore.source, parts: [] }
-  const done = restoreRecord(topicId, partitionIndex, {
-    ...restore,
-    stage: 'done',
-    source,
-    // A mirrored topic keeps the retention that it had in the source.
-    restoredMs: restore.mirrorId ? 0 : restoredMs,
-  })
+  const done = restoreRecord(topicId, partitionIndex, { ...restore, stage: 'done', source })
   return { records: [done, newEpoch(topicId, partition)], result: NONE }
 }

@@ -42,7 +42,7 @@ export const restoreRecord = struct({
     oldestTimestampMs: int64(),
     parts: array({ directory: string(), manifest: string() }),
   }),
-  restoredMs: int64({ tag: 0 }),
+  // Stored records may have tag 0, so it must not be reused.
   sourceTopic: string({ tag: 1 }),
   mirrorId: string({ tag: 2 }),
   sourceTopicId: string({ tag: 3 }),

@@ -98,6 +98,8 @@ export interface CleanableSegments {
   cleanableLimit(): number
   /** All closed segments in offset order. Object identity implies identical files. */
   closedSegments(): readonly CleanableSegment[]
+  /** See `RetentionPolicy.expiryStepOf`. */
+  expiryStepOf(segment: CleanableSegment): number
   /** The producers whose state must survive compaction, keyed by producer ID. */
   lastOfProducers(): Pick<ReadonlyMap<number, LastOfProducer>, 'get'>
   /** A producer whose last batch is not later than this time may have expired. */
@@ -325,7 +327,7 @@ class Pass implements AbortedSource {
     const segments = log.compaction.closedSegments().filter(({ baseOffset }) => baseOffset < mapEnd)
     const start = segments[0]?.baseOffset ?? mapEnd
     const writing = this.#batchCleaner(map, start, mapEnd, nowMs)
-    for (const group of groupSegments(segments, log.config.segmentBytes)) {
+    for (const group of groupSegments(segments, log)) {
       writing.lastOfProducers = log.compaction.lastOfProducers()
       writing.producersExpiredToMs = log.compaction.producersExpiredToMs()
       writing.logEndOffset = log.logEndOffset
@@ -514,10 +516,10 @@ class Writer {
   }
 }
 
-/** Groups adjacent segments that fit into one segment together. */
+/** Groups adjacent segments that fit into one segment, and expire at about the same time. */
 function groupSegments(
   segments: readonly CleanableSegment[],
-  segmentBytes: number,
+  { config, compaction }: CleanableLog,
 ): CleanableSegment[][] {
   const groups: CleanableSegment[][] = []
   let group: CleanableSegment[] = []
@@ -527,7 +529,9 @@ function groupSegments(
     const fits =
       first !== undefined &&
       group.length < GROUP_SEGMENTS_MAX &&
-      bytes + segment.sizeBytes <= segmentBytes &&
+      bytes + segment.sizeBytes <= config.segmentBytes &&
+      (bytes === 0 ||
+        compaction.expiryStepOf(segment) === compaction.expiryStepOf(group.at(-1)!)) &&
       segment.nextOffset - 1 - first.baseOffset <= RELATIVE_OFFSET_MAX
     if (!fits) {
       group = []

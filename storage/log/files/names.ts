@@ -9,6 +9,12 @@ export const FAILED_SYNC_MARKER = 'sync-failed'
  */
 export const TRUNCATION_MARKER = 'end-cut'
 
+/**
+ * See state/append-times.ts. The name matches SYSTEM_FILE, so that a release that does not know the
+ * file still moves and deletes it with its log.
+ */
+export const APPEND_TIMES = '._append-times'
+
 /** The files of a log. Add every new kind of file here. */
 const LOG_FILES = [
   /^\d{20}\.(log|index|timeindex|txnindex|snapshot|sums|stale)$/,

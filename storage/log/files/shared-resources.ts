@@ -6,6 +6,7 @@
  */
 
 import { assert } from '../../../base/assert.ts'
+import type { Clock } from '../../../base/clock.ts'
 import type { Disk, DiskFile } from '../../../base/disk.ts'
 import { isUnreadable, StorageError } from '../../../base/errors.ts'
 import { RECORDS_AT } from '../../../base/wire/batch/batch-layout.ts'
@@ -371,6 +372,8 @@ export class LogShared {
   readonly sizeDivisor: number
   /** Returns the time up to which idle producers have expired. */
   producersExpiredToMs = (): number => Number.NEGATIVE_INFINITY
+  /** Dates appended records in place of the local clock. */
+  appendClock: Pick<Clock, 'nowMs'> | undefined = undefined
   /** A log with more segments postpones its rolls. */
   segmentsMax = Number.POSITIVE_INFINITY
   readonly checkpoints: CheckpointKeeper | undefined

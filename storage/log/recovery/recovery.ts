@@ -11,7 +11,7 @@ import { parentOf } from '../../../base/directories.ts'
 import { StorageError } from '../../../base/errors.ts'
 import { Slices } from '../../../base/slices.ts'
 import { LEADER_EPOCHS, readChecked } from '../files/checkpoints.ts'
-import { TRUNCATION_MARKER } from '../files/names.ts'
+import { APPEND_TIMES, TRUNCATION_MARKER } from '../files/names.ts'
 import { readOrGarbage } from '../files/unreadable.ts'
 import { attachTail } from '../files/unreplayed-tail.ts'
 import type { CorruptRange } from '../segment/corrupt-ranges.ts'
@@ -72,6 +72,8 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   for (const name of listing.orphans) await removeIfThere(state, `${state.directory}/${name}`)
   if (state.names.isDirty) await state.names.sync()
   await createSegments(state, listing, options, slices)
+  await slices.finish(state.appendTimes.load(names.includes(APPEND_TIMES)))
+  const foundBytes = state.sizeBytes()
   loadEpochs(state)
   await checkFirstSegment(state, options)
   const savedEpoch = state.epochs.latest
@@ -97,6 +99,7 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
     if (!state.isUntouched) await state.names.sync()
   }
   if (state.offsets.start > state.offsets.end) await restartAtLogStart(state)
+  await state.appendTimes.settle(state.sizeBytes() !== foundBytes)
   await rebuildMissing(state, listing)
   for (const start of savedStarts) {
     adoptEpoch(state, start)

@@ -263,11 +263,6 @@ export class Segment implements FileOwner {
     return this.indexes.maxTimestampMs
   }
 
-  /** The timestamp for retention: the largest record timestamp, or else the file's mtime. */
-  largestTimestampMs(): number {
-    return this.maxTimestampMs < 0 ? this.modifiedMs() : this.maxTimestampMs
-  }
-
   /** The time of the last write to the file. Throws StorageError. */
   modifiedMs(): number {
     if (this.#modifiedMs !== undefined) return this.#modifiedMs

@@ -24,6 +24,7 @@ import { Producers } from '../producers/producer-state.ts'
 import { OFFSET_INDEX } from '../segment/offset-index.ts'
 import { Segment, type SegmentDeps } from '../segment/segment.ts'
 import { type FullDiskGate, ignoreStorageError, ShortageRetries } from '../shortage.ts'
+import { AppendTimes } from './append-times.ts'
 import { LeaderEpochs } from './leader-epochs.ts'
 import { LogOffsets } from './log-offsets.ts'
 import { Rewrites } from './rewrites.ts'
@@ -95,6 +96,7 @@ export class LogState {
   readonly deps: LogDeps
   readonly shared: LogShared
   readonly epochs = new LeaderEpochs()
+  readonly appendTimes: AppendTimes = new AppendTimes(this)
   readonly producers = new Producers()
   readonly integrity: Integrity = new Integrity(this)
   readonly tombstones: Tombstones

@@ -123,7 +123,7 @@ export class Cleaning {
     const nowMs = this.#deps.expiryTimeMs()
     if (nowMs === undefined || !log.config.isCompacted || log.isFailed) return undefined
     // Mutation test: compact-mirror-copy
-    if (log.retention.retainedSinceMs === Number.POSITIVE_INFINITY) return undefined
+    if (log.retention.isSuspended) return undefined
     if (this.#isSkipped(log)) return undefined
     log.retention.noteHighWatermark(this.#deps.watermarkOf(log))
     try {

@@ -66,7 +66,7 @@ export class LogMover {
     log.writer.storeDeferred()
     let canReopen = false
     try {
-      await this.#close(log, source)
+      await this.#close(log, source, 'move')
       this.#copyOffsets(log, source, source, highWatermark)
       canReopen = true
       await this.#prepare(log, future, highWatermark)
@@ -96,8 +96,9 @@ export class LogMover {
     await this.#deps.opener.reopen(listedIn(source, log))
   }
 
-  async #close(log: PartitionLog, source: LogDirectory): Promise<void> {
+  async #close(log: PartitionLog, source: LogDirectory, reason?: 'move'): Promise<void> {
     await this.#deps.withdraw(log)
+    if (reason === 'move') log.appendTimes.requireSave()
     try {
       await log.close()
     } catch (error) {

@@ -1,5 +1,5 @@
 /** Runs the background work of a store: retention, checkpoints, compaction and scrubbing. */
-import type { Timer } from '../../../base/clock.ts'
+import type { Clock, Timer } from '../../../base/clock.ts'
 import { StorageError } from '../../../base/errors.ts'
 import type { LogShared } from '../files/shared-resources.ts'
 import { Scrubber, type ScrubbingOptions } from '../repair/scrubber.ts'
@@ -26,6 +26,8 @@ export interface Upkeep {
   readonly scrubbing?: ScrubbingOptions
   /** The time used for expiry, by default the clock's. Nothing expires while it is undefined. */
   expiryTimeMs?(): number | undefined
+  /** Dates appended records. By default it is the local clock. */
+  readonly appendClock?: Clock
   /** Whether every replica has all committed records. Tombstones are kept until they do. */
   areAllInSync?(topic: string, partition: number): boolean
   holdOf?(topic: string, partition: number): RetentionHold | undefined
@@ -59,6 +61,7 @@ export class Maintenance {
     this.#deps = deps
     this.watermarkOf = watermarkOf
     this.expiryTimeMs = deps.expiryTimeMs ?? (() => clock.nowMs())
+    deps.shared.appendClock = deps.appendClock
     this.#retentionMs = maintenanceMs ?? MAINTENANCE_MS
     this.#lastRetentionMs = clock.monotonicMs()
     this.#schedule()

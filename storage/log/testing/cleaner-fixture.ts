@@ -257,6 +257,10 @@ export class MemoryLog implements CleanableLog {
       .sort((a, b) => a.firstOffset - b.firstOffset)
   }
 
+  expiryStepOf(): number {
+    return 0
+  }
+
   producersExpiredToMs(): number {
     return Number.POSITIVE_INFINITY
   }

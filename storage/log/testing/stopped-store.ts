@@ -41,6 +41,7 @@ const SIDE_FILES = {
   'topic IDs': /\/partition\.metadata/,
   'leader epochs': /\/leader-epoch-checkpoint/,
   'tombstones-from': /\/tombstones-from/,
+  'append times': /\/\._append-times/,
   snapshots: /\.snapshot$/,
   indexes: /\.(time|txn)?index$/,
   sums: /\.sums$/,

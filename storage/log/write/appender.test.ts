@@ -255,7 +255,11 @@ describe('storage/log/write/appender', () => {
         }),
       ),
     )
-    fixture.log.appendAsFollower(batches, 0, batches.length, { liveFrom: 1, epochStarts: [] })
+    fixture.log.appendAsFollower(batches, 0, batches.length, {
+      liveFrom: 1,
+      epochStarts: [],
+      appendTimes: [],
+    })
     await fixture.log.upkeep.expireProducers()
     assert.deepEqual(
       [0, 1].map((id) => fixture.log.producers.has(id)),

@@ -39,6 +39,7 @@ import { rollAfterMs } from '../retention.ts'
 import { OFFSET_INDEX } from '../segment/offset-index.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/segment.ts'
 import { TIME_INDEX } from '../segment/time-index.ts'
+import { type AppendMark, timeIn } from '../state/append-times.ts'
 import { type EpochStart, startsOf } from '../state/leader-epochs.ts'
 import type { LogState } from '../state/log-state.ts'
 import { rebuildProducers } from '../state/rebuild-producers.ts'
@@ -70,9 +71,11 @@ export interface LeaderHistory {
   readonly liveFrom: number
   /** The leader's epochs for the offsets that the follower has yet to fetch. */
   readonly epochStarts: readonly EpochStart[]
+  /** When the records were first appended. Those past the last mark are being appended now. */
+  readonly appendTimes: readonly AppendMark[]
 }
 
-export const NO_HISTORY: LeaderHistory = { liveFrom: 0, epochStarts: [] }
+export const NO_HISTORY: LeaderHistory = { liveFrom: 0, epochStarts: [], appendTimes: [] }
 
 /** Each append sets the two mutable fields. */
 type Rules = AppendRules & { isClient: boolean; allowsZstd: boolean }
@@ -237,7 +240,7 @@ export class Appender {
    * StorageError.
    */
   appendAsFollower(source: Buffer, start: number, end: number, history: LeaderHistory): void {
-    const { liveFrom, epochStarts } = history
+    const { liveFrom } = history
     const state = this.#state
     const nowMs = state.deps.clock.nowMs()
     const expiredToMs = state.offsets.end < liveFrom ? state.shared.producersExpiredToMs() : 0
@@ -246,8 +249,8 @@ export class Appender {
       const size = end - at < RECORDS_AT ? 0 : batchSizeAt(source, at)
       const fault = faultOf(source, at, end, size, state.offsets.end, state.epochs.latest)
       if (fault !== undefined) throw new CorruptionError(state.directory, fault)
-      this.#bridgeGap(source, at, nowMs, epochStarts)
-      this.#putFetched(source, at, size, nowMs, epochStarts)
+      this.#bridgeGap(source, at, nowMs, history)
+      this.#putFetched(source, at, size, nowMs, history)
       const baseOffset = baseOffsetAt(source, at)
       const seenMs = baseOffset < liveFrom ? 0 : nowMs
       const aborted = replayBatch(state.producers, source, at, at + size, baseOffset, seenMs)
@@ -263,7 +266,7 @@ export class Appender {
     at: number,
     size: number,
     nowMs: number,
-    epochStarts: readonly EpochStart[],
+    { epochStarts, appendTimes }: LeaderHistory,
   ): void {
     const state = this.#state
     const gapOffset = state.offsets.end
@@ -271,12 +274,15 @@ export class Appender {
     const lastOffset = firstOffset + lastOffsetDeltaAt(source, at)
     const maxTimestampMs = maxTimestampAt(source, at)
     const reach = lastOffset - state.offsets.end
-    if (this.#mustRoll(size, reach, maxTimestampMs, nowMs)) {
+    const appendedMs = timeIn(appendTimes, lastOffset)
+    const wasOld = appendedMs !== undefined && this.#wasOldAt(appendedMs, nowMs)
+    if (this.#mustRoll(size, reach, maxTimestampMs, nowMs) || wasOld) {
       this.#withFreedSpace(() => this.roll())
     }
     if (firstOffset > gapOffset) this.#noteGap()
     const epoch = leaderEpochAt(source, at)
     this.#put(source, at, size, firstOffset, lastOffset, maxTimestampMs, epoch)
+    if (appendedMs !== undefined) state.appendTimes.adopt(lastOffset + 1, appendedMs)
     if (this.#gathered > 0) this.#hasGatheredProducers = true
     if (firstOffset === gapOffset) return
     for (const one of startsOf(epochStarts, gapOffset, firstOffset)) {
@@ -286,23 +292,37 @@ export class Appender {
   }
 
   /**
+   * Whether maintenance would have rolled the active segment before an append at `appendedMs`. A
+   * copy must roll there too, or its older records would be kept for as long as the newer ones.
+   */
+  #wasOldAt(appendedMs: number, nowMs: number): boolean {
+    const state = this.#state
+    const { active, appendTimes, config } = state
+    const beforeMs = active.isEmpty ? undefined : appendTimes.at(state.offsets.end - 1)
+    if (beforeMs === undefined || appendedMs <= beforeMs || state.postponesRoll(nowMs)) return false
+    const { firstTimestampMs, baseOffset } = active
+    const firstMs = firstTimestampMs >= 0 ? firstTimestampMs : appendTimes.at(baseOffset)!
+    return appendedMs - firstMs > rollAfterMs(config, state.topic, baseOffset)
+  }
+
+  /**
    * Compaction can leave a gap that is wider than the offsets that a segment's index can hold. This
    * ends each segment in such a gap with an empty batch, so that the next one starts further on.
    * Without that batch, recovery would take the gap at the segment's end for a torn write.
    */
-  #bridgeGap(source: Buffer, at: number, nowMs: number, epochStarts: readonly EpochStart[]): void {
+  #bridgeGap(source: Buffer, at: number, nowMs: number, history: LeaderHistory): void {
     const state = this.#state
     const firstOffset = baseOffsetAt(source, at)
     const lastOffset = firstOffset + lastOffsetDeltaAt(source, at)
     while (lastOffset - state.offsets.end > RELATIVE_OFFSET_MAX) {
       const baseOffset = Math.min(state.offsets.end + RELATIVE_OFFSET_MAX, firstOffset - 1)
-      const [told] = startsOf(epochStarts, baseOffset, baseOffset + 1)
+      const [told] = startsOf(history.epochStarts, baseOffset, baseOffset + 1)
       const known = Math.max(state.epochs.latest, told?.epoch ?? -1)
       const next = leaderEpochAt(source, at)
       const leaderEpoch = known < 0 ? next : Math.min(known, next)
       // This timestamp keeps the segment from outliving the records after it.
       const batch = placeholderBatch(maxTimestampAt(source, at), { baseOffset, leaderEpoch })
-      this.#putFetched(batch, 0, batch.length, nowMs, epochStarts)
+      this.#putFetched(batch, 0, batch.length, nowMs, history)
     }
   }
 
@@ -469,6 +489,7 @@ export class Appender {
     active.indexes.dropUnwritten(state.offsets.accepted)
     Object.assign(active.indexes, this.#mark)
     state.epochs.truncateFromEnd(state.offsets.accepted)
+    state.appendTimes.dropFrom(state.offsets.accepted)
     state.offsets.rollBack()
     if (this.#hasGatheredProducers) this.#areProducersWrong = true
   }

@@ -118,6 +118,7 @@ export class Housekeeping {
     if (!this.#work.isUsable) return
     this.#retention.noteHighWatermark(highWatermark)
     if (this.#work.isEndChanging) return
+    this.#state.appendTimes.sample()
     this.#writer.startRepair()
     // Retention must run even if there is no space to sync or roll, because it frees the space.
     const tolerate = (error: unknown) => {
@@ -167,9 +168,22 @@ export class Housekeeping {
     this.checkFiles()
     if (this.#state.hasUnreplayedTail) this.#writer.startRepair()
     this.#age()
+    if (!this.#work.isEndChanging) this.#state.appendTimes.sample()
     for (let one = this.#state.first; one.next !== undefined; one = one.next) one.indexes.shrink()
     if (!this.#isCheckpointDue() || this.#state.deps.maybe('log.checkpoint')) return
-    await this.#run(() => this.#save())
+    await this.#run(async () => {
+      await this.#save()
+      if (this.#state.appendTimes.isSaveDue && !this.#mustEnd()) await this.#saveAppendTimes()
+    })
+  }
+
+  /** Without the file, records are only kept longer, so a shortage must not fail the caller. */
+  async #saveAppendTimes(): Promise<void> {
+    try {
+      await this.#state.appendTimes.save()
+    } catch (error) {
+      if (!isShortage(error)) throw error
+    }
   }
 
   /** See `Segment.checkFile`. */
@@ -306,8 +320,8 @@ export class Housekeeping {
 
   /** Whether `checkpoint` may have something to save. Most logs have nothing. */
   #isCheckpointDue(): boolean {
-    const { epochs, segmentCount, active } = this.#state
-    if (epochs.unsavedFrom !== undefined) return true
+    const { epochs, segmentCount, active, appendTimes } = this.#state
+    if (epochs.unsavedFrom !== undefined || appendTimes.isSaveDue) return true
     return segmentCount > 1 || active.sizeBytes >= this.#snapshotBytes()
   }
 
@@ -384,6 +398,8 @@ export class Housekeeping {
     if (!active.isEmpty) active.saveSealed()
     await this.#rebuildIndexes() // Startup after a clean shutdown does not check them.
     await this.#save(Number.POSITIVE_INFINITY)
+    state.appendTimes.sample()
+    if (state.appendTimes.isSaveNeeded) await this.#saveAppendTimes()
     const offset = state.offsets.end
     if (offset === 0 || state.snapshots.newestOffset === offset) return
     // Replace an existing snapshot atomically: it may be the only record of some producers.

@@ -139,6 +139,8 @@ export async function prepareReplacement(
   checkExists(state, segment.stem + LOG_SUFFIX + CLEANED_SUFFIX)
   // Compaction may remove a producer's last five batches, so a snapshot must preserve them.
   await ensureSnapshots(state, [segment.nextOffset])
+  // The replacement's modification time says nothing about its records.
+  await state.appendTimes.save(segment.nextOffset)
   // Mutation test: forget-removed-tombstones
   await state.tombstones.raise(cleaned.deletionsGoneTo)
   segment.file.release()

@@ -1,8 +1,9 @@
 /**
  * Decides which records of a log may be deleted or compacted. A record outlives the topic's limits
  * if it is not committed, if crash recovery or a backup needs it, if the tier lacks it, if the log
- * was recently restored, or if a job queue has a retention hold on it.
+ * is being restored, or if a job queue has a retention hold on it.
  */
+import type { CleanableSegment } from '../compaction/cleaner.ts'
 import {
   type DeletionReason,
   expiredSegments,
@@ -10,6 +11,7 @@ import {
   releasedCount,
 } from '../retention.ts'
 import type { Segment } from '../segment/segment.ts'
+import { NO_APPEND_TIME } from '../state/append-times.ts'
 import type { LogState } from '../state/log-state.ts'
 
 /** Keeps the segments from `offset` on for a backup, which raises the offset as it proceeds. */
@@ -21,12 +23,12 @@ export interface BackupPin {
 /** The limits of a tiered topic's local log, or those of the whole partition. */
 type Scope = 'local' | 'total'
 
+/** Records that are merged expire together, which may delay them by this share of the retention. */
+const MERGED_SHARE = 0.01
+
 export class RetentionPolicy {
-  /**
-   * Retention takes no record to be older than this time, at which the log was restored. It is
-   * infinite during a restore or a mirror's copy, which suspends all retention and compaction.
-   */
-  retainedSinceMs = 0
+  /** A restore or a mirror's copy suspends all retention and compaction. */
+  isSuspended = false
   readonly #state: LogState
   #highWatermark = 0
   #pins: Set<BackupPin> | undefined = undefined
@@ -96,15 +98,52 @@ export class RetentionPolicy {
     return this.#state.segmentsFrom()[length - 1]?.nextOffset ?? offsets.start
   }
 
+  /** Is equal for segments that expire at about the same time. Throws StorageError. */
+  expiryStepOf(segment: CleanableSegment): number {
+    const { isDeleted, retentionMs } = this.#state.config
+    if (!isDeleted || retentionMs <= 0) return 0
+    return Math.floor(this.#timeOf(segment, 'total') / (retentionMs * MERGED_SHARE))
+  }
+
+  /**
+   * The end of the segments that may be merged with the one that has `offset`, as far as they are
+   * within `bytesMax` of it. Throws StorageError.
+   */
+  mergeableTo(offset: number, bytesMax: number): number {
+    this.#state.appendTimes.sample()
+    let last = this.#state.segmentAt(offset)
+    const step = this.expiryStepOf(last)
+    const endPosition = last.logPosition + last.sizeBytes + bytesMax
+    for (let { next } = last; next && next.logPosition < endPosition; { next } = next) {
+      if (this.expiryStepOf(next) !== step) break
+      last = next
+    }
+    return last.nextOffset
+  }
+
+  /**
+   * The time from which a segment's retention counts: its last append, or its largest timestamp if
+   * that is later. Throws StorageError.
+   */
+  #timeOf(segment: CleanableSegment, scope: Scope): number {
+    const { baseOffset, nextOffset, maxTimestampMs } = segment
+    const appendedMs = this.#state.appendTimes.latest(baseOffset, nextOffset)
+    // A timestamp in the future must not keep records on the disk that the tier already has.
+    if (appendedMs !== NO_APPEND_TIME) {
+      return scope === 'local' ? appendedMs : Math.max(appendedMs, maxTimestampMs)
+    }
+    const modifiedMs = () => this.#state.segmentAt(baseOffset).modifiedMs()
+    if (maxTimestampMs < 0 && segment.sizeBytes > 0) return modifiedMs()
+    return scope === 'local' ? Math.min(maxTimestampMs, modifiedMs()) : maxTimestampMs
+  }
+
   #expired(nowMs: number, scope: Scope, upTo: number, keptOffset?: number): DeletionReason[] {
     const { config, offsets } = this.#state
-    // A timestamp in the future must not keep records on the disk that the tier already has.
-    const timeOf = (segment: Segment): number =>
-      scope === 'local'
-        ? Math.min(segment.largestTimestampMs(), segment.modifiedMs())
-        : Math.max(segment.largestTimestampMs(), this.retainedSinceMs)
+    const timeOf = (segment: Segment): number => this.#timeOf(segment, scope)
     const limits = { nowMs, highWatermark: upTo, logStartOffset: offsets.start, timeOf }
     const applied = scope === 'local' ? { ...config, ...config.tier } : config
-    return expiredSegments(this.#state.segmentsFrom(), applied, limits, keptOffset)
+    // The tier has what the local log drops, and a restore may be waiting for the space.
+    const keptFrom = this.isSuspended && scope === 'total' ? -1 : keptOffset
+    return expiredSegments(this.#state.segmentsFrom(), applied, limits, keptFrom)
   }
 }

@@ -18,6 +18,7 @@ export function segmentReplacer(
   return {
     cleanableLimit: () => retention.cleanableLimit(),
     closedSegments: () => (work.isClosed ? [] : state.segmentsFrom().slice(0, -1)),
+    expiryStepOf: (segment) => retention.expiryStepOf(segment),
     producersExpiredToMs: () => state.shared.producersExpiredToMs(),
     lastOfProducers() {
       const producers = state.producers.copy()

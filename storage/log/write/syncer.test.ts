@@ -42,7 +42,11 @@ describe('storage/log/write/syncer', () => {
         fixture.follow('b', 3)
         await fixture.commit()
         const batch = fixture.batch('c', { baseOffset: 9, leaderEpoch: 3 })
-        const history = { liveFrom: 0, epochStarts: [{ epoch: 3, startOffset: 6 }] }
+        const history = {
+          liveFrom: 0,
+          appendTimes: [],
+          epochStarts: [{ epoch: 3, startOffset: 6 }],
+        }
         fixture.log.appendAsFollower(batch, 0, batch.length, history)
       },
       /leader-epoch-checkpoint/,

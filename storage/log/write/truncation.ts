@@ -138,6 +138,7 @@ async function truncateFully(state: LogState, offset: number): Promise<void> {
   state.replaceSegments(old, fresh)
   state.offsets.reset(offset, offset)
   state.epochs.clear()
+  state.appendTimes.dropFrom(0)
   // Delete the oldest segment first. Recovery quarantines segments whose predecessors are missing,
   // so after a crash the log has either all its records or none. A log without checkpoints cannot
   // detect missing predecessors, so it deletes the newest first and a crash leaves a prefix.
@@ -168,6 +169,7 @@ async function settle(state: LogState, endOffset: number): Promise<void> {
   state.offsets.finishTruncation()
   state.epochs.truncateFromEnd(endOffset)
   await state.retries.run(() => replaceEpochs(state))
+  await state.retries.run(() => state.appendTimes.settle(true))
   await state.retries.run(() => unmarkStale(state, endOffset))
   await state.retries.run(() => rebuildProducers(state))
 }

@@ -22,6 +22,7 @@ import { errorName, NONE } from '../../../base/wire/errors.ts'
 import type { Slots } from '../../log/concurrency.ts'
 import type { CorruptRange } from '../../log/partition-log.ts'
 import { encodeMarker } from '../../log/producers/transaction-index.ts'
+import { type AppendMark, NO_APPEND_TIME } from '../../log/state/append-times.ts'
 import type { Bucket } from '../bucket.ts'
 import type { Extent, PartitionCopy, Span } from '../format.ts'
 import { StoredLog } from '../stored-log.ts'
@@ -42,7 +43,7 @@ const POLL_MS = 100
 
 export interface RestoredTerm extends TieredTerm {
   /** Returns an error code. Throws CorruptionError. */
-  append(batches: Buffer): number
+  append(batches: Buffer, appendTimes: readonly AppendMark[]): number
   /** Resolves when the records below `offset` are committed, or after an error or a timeout. */
   committed(offset: number): Promise<void>
   /** DeleteRecords. Resolves with an error code. */
@@ -56,8 +57,17 @@ export interface RestoredTerm extends TieredTerm {
 /** Stands for missing records, which may have included the markers of the open transactions. */
 export const LOST = undefined
 
-/** Verified batches, `LOST`, or the source's new log start offset. */
-export type RestoreStep = Buffer | typeof LOST | { readonly deleteBefore: number }
+/** Verified batches, `LOST`, the source's new log start offset, or the next batches' times. */
+export type RestoreStep =
+  | Buffer
+  | typeof LOST
+  | { readonly deleteBefore: number }
+  | { readonly appendTimes: readonly AppendMark[] }
+
+/** A record that its source does not date counts from its timestamp, and never from the copy. */
+const UNDATED: readonly AppendMark[] = [
+  { endOffset: Number.MAX_SAFE_INTEGER, timeMs: NO_APPEND_TIME },
+]
 
 export interface RestoreSource {
   /** Continues the log from its present end. */
@@ -76,16 +86,18 @@ export async function restorePartition(term: RestoredTerm, source: RestoreSource
   checkCurrent(term)
   const uncommitted: number[] = []
   let offset = log.logEndOffset
+  let appendTimes = UNDATED
   // This function returns before any wait, so an idle partition keeps no fetched buffer alive.
   const applyNext = async (): Promise<boolean> => {
     const { done, value: step } = await source.steps.next()
     if (done) return false
     if (step === LOST) offset = abortOpenTransactions(term, offset)
+    else if ('appendTimes' in step) appendTimes = [...step.appendTimes, ...UNDATED]
     else if ('deleteBefore' in step) {
       offset = extendTo(term, step.deleteBefore, offset)
       await deleteBefore(term, step.deleteBefore)
     } else {
-      offset = append(term, adapt(step, offset, leaderEpoch), offset)
+      offset = append(term, adapt(step, offset, leaderEpoch), offset, appendTimes)
       uncommitted.push(offset)
     }
     return true
@@ -156,7 +168,7 @@ async function* blocksOf(
   offset: number,
   skippable: readonly CorruptRange[],
 ) {
-  const ahead: Promise<Buffer | undefined>[] = []
+  const ahead: Promise<RestoreStep>[] = []
   // An extent without bytes stands for records that the cluster had lost before the backup.
   const isWanted = ({ startOffset, endOffset, sizeBytes }: Extent) =>
     endOffset > offset && startOffset < copy.endOffset && sizeBytes > 0
@@ -172,13 +184,13 @@ async function* blocksOf(
         if (!maySkip) throw withOffsets(error, object)
       }
       const index = await log.index(object).catch(onError)
-      if (index === undefined) ahead.push(Promise.resolve(LOST))
+      ahead.push(Promise.resolve(index ? { appendTimes: index.appendTimes ?? [] } : LOST))
       for (const entry of index?.blocks.filter(isWanted) ?? []) {
         await bucket.pace('fetch', entry.sizeBytes)
         const read = log.read(object, entry).then((block) => before(block, copy.endOffset), onError)
         read.catch(() => {}) // The error is thrown when the block is due.
         ahead.push(read)
-        if (ahead.length > BLOCKS_AHEAD) yield await ahead.shift()!
+        while (ahead.length > BLOCKS_AHEAD) yield await ahead.shift()!
       }
     }
   }
@@ -216,14 +228,19 @@ export function adapt(block: Buffer, fromOffset: number, leaderEpoch: number): B
 }
 
 /** Returns the new log end offset. */
-function append(term: RestoredTerm, batches: Buffer, expectedOffset: number): number {
+function append(
+  term: RestoredTerm,
+  batches: Buffer,
+  expectedOffset: number,
+  appendTimes = UNDATED,
+): number {
   const { log } = term
   checkCurrent(term)
   // A full disk removes the batches that it could not write.
   if (log.logEndOffset !== expectedOffset) {
     throw new StorageError('ENOSPC', log.directory, { text: 'restore records to' })
   }
-  const error = term.append(batches)
+  const error = term.append(batches, appendTimes)
   if (error === NONE) return log.logEndOffset
   const reason = errorName(error)
   throw new StorageError('UNKNOWN', log.directory, { text: 'restore records to' }, { reason })
