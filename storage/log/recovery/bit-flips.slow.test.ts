@@ -263,7 +263,11 @@ function check(topic: string, path: string, now: Results, before: Results): bool
 
 async function flipOne(seed: number, files: Files, before: Map<string, Results>): Promise<string> {
   const random = new SimRandom(seed)
-  const path = random.pick([...files.keys()].filter((name) => files.get(name)!.length > 0))
+  const kindOf = (name: string) => /[a-z_]+$/.exec(name)![0]
+  const paths = [...files.keys()].filter((name) => files.get(name)!.length > 0)
+  // Every other flip picks the kind first, so that the kinds with few files are met too.
+  const kind = seed % 2 === 0 ? random.pick(KINDS) : kindOf(random.pick(paths))
+  const path = random.pick(paths.filter((name) => kindOf(name) === kind))
   const bench = Bench.of(files, seed)
   bench.disk.flip(path, random.below(files.get(path)!.length))
   await bench.open()
@@ -290,7 +294,6 @@ async function flipOne(seed: number, files: Files, before: Map<string, Results>)
     else await bench.log(topic).sync()
   }
   await bench.store.close().catch((error: unknown) => assert.ok(error instanceof StorageError))
-  const kind = /[a-z_]+$/.exec(path)![0]
   return bench.reports().length > 0 ? `${kind} said` : `${kind} unseen`
 }
 
