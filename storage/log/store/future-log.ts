@@ -19,7 +19,7 @@ export const FUTURE = /\.[0-9a-f]{32}-future$/
 const CHUNK_BYTES = 1_048_576
 /** A move fails before it takes the last free space from the logs in the target directory. */
 const FREE_BYTES_MIN = 16 * CHUNK_BYTES
-const SEGMENT_FILE = /^\d{20}\.(index|timeindex|txnindex|sums)$/
+const SEGMENT_FILE = /^\d{20}\.(index|timeindex|txnindex|sums|snapshot)$/
 
 /** Called after each chunk. It may delay the copy, and ends it by returning false. */
 export type CopyPace = (bytes: number) => Promise<boolean>
@@ -64,8 +64,8 @@ export class FutureLog {
     try {
       const segments = this.#segments()
       const active = stemOf(segments.at(-1)?.name ?? '')
-      const indexes = await this.#files((name) => SEGMENT_FILE.test(name) && name < active)
-      const files = [...segments, ...indexes]
+      const sideFiles = await this.#files((name) => SEGMENT_FILE.test(name) && name < active)
+      const files = [...segments, ...sideFiles]
       await this.#removeAllBut(files)
       for (const file of files) if (!(await this.#copy(file, pace))) return
     } catch (error) {
