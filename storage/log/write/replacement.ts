@@ -171,11 +171,15 @@ export async function swapIn(
   }
   await retries.run(() => state.names.sync())
   checkExists(state, segment.stem + LOG_SUFFIX + SWAP_SUFFIX)
-  // Readers keep using the old files until the new one is in place.
-  for (const gone of old) await retries.run(() => gone.file.pin())
   const slices = new Slices(state.deps.clock)
-  state.rewrites.swapOut(old)
+  const pinned: Segment[] = []
   try {
+    // Readers keep using the old files until the new one is in place.
+    for (const gone of old) {
+      await retries.run(() => gone.file.pin())
+      pinned.push(gone)
+    }
+    state.rewrites.swapOut(old)
     for (const gone of old) {
       if (slices.isOver()) await slices.rest()
       await retries.run(() => {
@@ -191,10 +195,11 @@ export async function swapIn(
   } finally {
     cleaned.finish(state)
     state.rewrites.swapOut([])
-    for (const gone of old) {
+    for (const gone of pinned) {
       gone.file.unpin()
       for (const index of gone.indexes.files) index.unpin()
       gone.become('gone')
+      gone.file.release() // If the log was deleted meanwhile, the pin has reopened the file.
     }
   }
   for (const { baseOffset } of old.slice(1)) {
