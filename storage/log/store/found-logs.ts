@@ -27,7 +27,13 @@ export interface Copies {
   readonly older: readonly ListedLog[]
 }
 
-/** Picks the newest copy of each log: by rank, then by the later log end, then the first listed. */
+/** Two files are compared only in this many bytes, which differ if their histories do. */
+const COMPARED_BYTES = 4096
+
+/**
+ * Picks the newest copy of each log. A copy never wins against one of which it is only a part. The
+ * others are compared by rank, then by the later log end, and then the first listed wins.
+ */
 export function newestCopies(disk: Disk, listed: readonly ListedLog[], rank: CopyRank): Copies {
   const byName = groupBy(listed, nameOf)
   const newest: ListedLog[] = []
@@ -43,9 +49,39 @@ export function newestCopies(disk: Disk, listed: readonly ListedLog[], rank: Cop
 }
 
 function newestOf(disk: Disk, copies: readonly ListedLog[], rank: CopyRank): ListedLog {
-  const ranked = copies.map((copy) => ({ copy, ranks: [...rank(copy), ...endOf(disk, copy)] }))
+  const isPartial = (copy: ListedLog) =>
+    copies.some((other) => isPartOf(disk, copy, other) && !isPartOf(disk, other, copy))
+  const complete = copies.filter((copy) => !isPartial(copy))
+  const ranked = complete.map((copy) => ({ copy, ranks: [...rank(copy), ...endOf(disk, copy)] }))
   // Mutation test: first-copy-wins
   return ranked.reduce((best, one) => (isAbove(one.ranks, best.ranks) ? one : best)).copy
+}
+
+/** Whether `whole` begins with each file of `part`, as after an interrupted `mv`. */
+function isPartOf(disk: Disk, part: LogLocation, whole: LogLocation): boolean {
+  try {
+    return disk.list(pathOf(part)).every(({ name, isDirectory }) => {
+      if (isDirectory) return true
+      const [own, other] = [`${pathOf(part)}/${name}`, `${pathOf(whole)}/${name}`]
+      const sizeBytes = disk.sizeOf(own)
+      if (!disk.exists(other) || disk.sizeOf(other) < sizeBytes) return false
+      return bytesBefore(disk, own, sizeBytes).equals(bytesBefore(disk, other, sizeBytes))
+    })
+  } catch (error) {
+    ignoreStorageError(error)
+    return false
+  }
+}
+
+function bytesBefore(disk: Disk, path: string, end: number): Buffer {
+  const bytes = Buffer.alloc(Math.min(end, COMPARED_BYTES))
+  const file = disk.open(path, 'read')
+  try {
+    file.read(bytes, 0, bytes.length, end - bytes.length)
+  } finally {
+    file.close()
+  }
+  return bytes
 }
 
 function isAbove(one: readonly number[], other: readonly number[]): boolean {
@@ -69,7 +105,10 @@ function endOf(disk: Disk, { parent, topic, partition }: ListedLog): number[] {
   ]
 }
 
-/** Gives the logs that were moved by hand their checkpoint rows. Rejects with StorageError. */
+/**
+ * Gives the logs that were moved by hand their checkpoint rows, also if a part of the original is
+ * left. Rejects with StorageError.
+ */
 export async function followMoves(
   { disk, directories }: Pick<StoreContext, 'disk' | 'directories'>,
   listed: readonly LogLocation[],
@@ -79,7 +118,9 @@ export async function followMoves(
     const [name, target] = [nameOf(log), directoryOf(directories, pathOf(log))]
     if (target.wasSynced(name) !== false) continue
     const source = directories.find((one) => one.wasSynced(name) === true)
-    if (source === undefined || disk.exists(`${source.path}/${name}`)) continue
+    if (source === undefined) continue
+    const original = { ...log, parent: source.path }
+    if (disk.exists(pathOf(original)) && !isPartOf(disk, original, log)) continue
     // The rows may be those of an earlier log, if this one is newer than the last checkpoint.
     if (!target.isClean && !disk.exists(`${pathOf(log)}/${LEADER_EPOCHS}`)) continue
     target.copyRows(name, source)
