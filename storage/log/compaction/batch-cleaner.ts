@@ -152,7 +152,7 @@ export class BatchCleaner {
       if (!isControl && !this.#stays(records, source, position)) continue
       kept[index] = 1
       keptCount++
-      if (this.#cursor.valueLength < 0) hasTombstone = true
+      if (this.#cursor.valueLength < 0 && this.#cursor.keyLength >= 0) hasTombstone = true
     }
     if (keptCount === 0) {
       this.#drop(source, position, count, sink)
@@ -213,8 +213,8 @@ export class BatchCleaner {
     const cursor = this.#cursor
     const offset = baseOffsetAt(source, position) + cursor.offsetDelta
     if (offset >= endOffset) return true
-    // A record without a key was written before compaction was enabled, and is removed.
-    if (cursor.keyLength < 0) return false
+    // A record without a key was written before compaction was enabled. Nothing supersedes it.
+    if (cursor.keyLength < 0) return true
     const key = records.subarray(cursor.keyStart, cursor.keyStart + cursor.keyLength)
     // Mutation test: compact-newest-record
     if (offset < map.get(key)) return false

@@ -120,12 +120,15 @@ describe('storage/log/compaction/cleaner', () => {
     })
   }
 
-  it('drops records without a key', async () => {
+  it('keeps records without a key, even if they have no value either', async () => {
     const { cleaner, log } = setUp()
-    log.append([null, 'x'], ['a', '1'])
-    log.roll()
-    await cleaner.clean(log, NOW_MS)
-    assert.deepEqual(valuesOf(log), ['1 a=1'])
+    log.append([null, 'x'], ['a', '1'], [null, null], ['a', null])
+    for (const day of [0, 30]) {
+      log.append(['b', '1'])
+      log.roll()
+      await cleaner.clean(log, NOW_MS + day * DAY_MS)
+    }
+    assert.deepEqual(valuesOf(log), ['0 null=x', '2 null=null', '5 b=1'])
   })
 
   it('keeps a tombstone until deleteRetentionMs after the pass that saw it first', async () => {

@@ -140,8 +140,9 @@ export class Model {
         at++
         continue
       }
-      const isNewest = record.key !== null && newest.get(record.key) === record.offset
-      const isGone = record.value === null && record.offset < tombstonesFrom
+      const isNewest =
+        record.key === null ? !aborted.has(record.offset) : newest.get(record.key) === record.offset
+      const isGone = record.key !== null && record.value === null && record.offset < tombstonesFrom
       const mayMiss = record.offset < this.compactedTo && (!isNewest || isGone)
       if (!mayMiss) return `offset ${record.offset} is missing, ${show(got)} came instead`
     }
