@@ -17,7 +17,7 @@ import {
 } from '../../../base/wire/batch/batch-layout.ts'
 import { CODECS, DecompressionError, decompress } from '../../../base/wire/batch/compression.ts'
 import { RecordCursor } from '../../../base/wire/batch/record-cursor.ts'
-import { scanIntact, type VisitBatch } from '../segment/scan.ts'
+import { FIRST_CHUNK_BYTES, scanSegment, type VisitBatch } from '../segment/scan.ts'
 import type { Found, Segment } from '../segment/segment.ts'
 import { TIME_ENTRY_OFFSET } from '../segment/time-index.ts'
 import type { LogState } from '../state/log-state.ts'
@@ -47,7 +47,7 @@ export async function searchTime(
     if (segment.isEmpty || segment.maxTimestampMs < timestampMs) continue
     let found: FoundOffset | undefined
     const start = await startOf(segment, timestampMs, least)
-    await scan(segment, start, (buffer, at, end, _position, baseOffset, lastOffset) => {
+    await scan(state, segment, start, (buffer, at, end, _position, baseOffset, lastOffset) => {
       if (baseOffset >= limit) return true
       if (lastOffset < least || maxTimestampAt(buffer, at) < timestampMs) return false
       found = firstInBatch(buffer, at, end, timestampMs, least)
@@ -59,9 +59,35 @@ export async function searchTime(
   return undefined
 }
 
-async function scan(segment: Segment, position: number, visit: VisitBatch): Promise<void> {
-  if (segment.state === 'gone') return
-  if ((await scanIntact(segment, position, visit)) > 0) segment.checkReadable(position)
+/**
+ * Visits the batches from `position` on, which is the segment's start or a verified batch. Throws
+ * StorageError at a corrupt one, because a result after it could make a consumer skip its records.
+ */
+async function scan(
+  state: LogState,
+  segment: Segment,
+  position: number,
+  visit: VisitBatch,
+): Promise<void> {
+  const isGone = () => segment.state === 'gone'
+  if (isGone()) return
+  const { cuts, hasGaps: allowsGaps } = segment
+  const offset = (position > 0 && segment.batchAt(position)?.baseOffset) || segment.baseOffset
+  const start = { position, offset, epoch: -1, allowsGaps, firstBytes: FIRST_CHUNK_BYTES }
+  let isMisplaced = false
+  const end = await scanSegment(segment, start, (buffer, at, next, from, base, last) => {
+    isMisplaced = !isGone() && segment.contradictsIndex(from, last)
+    return isMisplaced || visit(buffer, at, next, from, base, last)
+  })
+  if (isGone() || !(end.isCorrupt || isMisplaced)) return
+  if (segment.cuts === cuts) state.integrity.suspect(segment)
+  segment.checkReadable(position)
+  throw new StorageError(
+    'UNKNOWN',
+    segment.path,
+    { text: 'search' },
+    { reason: 'a batch is corrupt' },
+  )
 }
 
 /** A position before which no record from `least` on has reached `timestampMs`. */
@@ -120,8 +146,8 @@ export async function searchMaxTimestamp(
     const { maxTimestampOffset } = segment.indexes
     const isWithin = maxTimestampOffset >= least && maxTimestampOffset < limit
     const found =
-      (isWithin ? await atOffset(segment, maxTimestampOffset, least) : undefined) ??
-      (await youngest(segment, least, limit))
+      (isWithin ? await atOffset(state, segment, maxTimestampOffset, least) : undefined) ??
+      (await youngest(state, segment, least, limit))
     if (wasReplaced(state, segment)) return searchMaxTimestamp(state, upTo)
     if (found !== undefined && isBetter(found.timestampMs, found.offset)) best = found
   }
@@ -145,6 +171,7 @@ function wasReplaced(state: LogState, segment: Segment): boolean {
 
 /** Returns undefined if the record with the batch's largest timestamp is below `least`. */
 async function atOffset(
+  state: LogState,
   segment: Segment,
   offset: number,
   least: number,
@@ -152,7 +179,7 @@ async function atOffset(
   const found = await find(segment, offset)
   if (found === undefined) return undefined
   let result: FoundOffset | undefined
-  await scan(segment, found.position, (buffer, at, end) => {
+  await scan(state, segment, found.position, (buffer, at, end) => {
     result = firstInBatch(buffer, at, end, maxTimestampAt(buffer, at), least)
     return true
   })
@@ -160,6 +187,7 @@ async function atOffset(
 }
 
 async function youngest(
+  state: LogState,
   segment: Segment,
   least: number,
   limit: number,
@@ -171,6 +199,7 @@ async function youngest(
     entry < 0 ? -1 : Math.min(times.timestampAt(entry), times.timestampAt(entry + 1))
   let best: FoundOffset | undefined
   await scan(
+    state,
     segment,
     await startOf(segment, reachedMs, least),
     (buffer, at, end, _position, baseOffset, lastOffset) => {

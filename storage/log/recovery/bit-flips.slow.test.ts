@@ -37,6 +37,8 @@ const KINDS = [
 ]
 const TOPICS = Object.keys(CONFIGS)
 
+/** The result of a lookup by time that has met a corrupt batch. */
+const FAILED = 'failed'
 const TARGET = Buffer.alloc(100_000)
 
 type Files = ReadonlyMap<string, Buffer>
@@ -48,7 +50,7 @@ interface Results {
   readonly values: ReadonlyMap<number, string>
   readonly aborted: unknown
   readonly epochs: unknown
-  readonly times: unknown
+  readonly times: readonly unknown[]
 }
 
 class Bench {
@@ -139,10 +141,14 @@ class Bench {
   async results(topic: string): Promise<Results> {
     const log = this.log(topic)
     const times: unknown[] = []
-    for (let at = 0; at < 40; at += 7) {
-      times.push(await log.offsetForTimestamp(FIRST_MS + at, EVERYTHING))
+    const onError = (error: unknown) => {
+      assert.ok(error instanceof StorageError)
+      return FAILED
     }
-    times.push(await log.maxTimestamp(EVERYTHING))
+    for (let at = 0; at < 40; at += 7) {
+      times.push(await log.offsetForTimestamp(FIRST_MS + at, EVERYTHING).catch(onError))
+    }
+    times.push(await log.maxTimestamp(EVERYTHING).catch(onError))
     return {
       startOffset: log.logStartOffset,
       endOffset: log.logEndOffset,

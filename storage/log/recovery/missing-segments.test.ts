@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict'
 import { LogFixture, pathOf } from '../write/testing/log-fixture.ts'
 
-/** Each record is followed by a gap. The segments start at these offsets. */
+/** Most records follow a gap. The segments start at these offsets. */
 const BASES = [0, 9, 19]
 
 async function logWithGaps(isCompacted: boolean): Promise<LogFixture> {
   const fixture = await LogFixture.of('', { segmentBytes: 400, isCompacted })
-  for (let i = 0; i < 12; i++) fixture.follow('v', 2 * i)
+  // A segment that has its first gap after a record would roll there.
+  for (let i = 0; i < 12; i++) fixture.follow('v', Math.max(1, 2 * i))
   await fixture.commit()
   await fixture.checkpoint()
   assert.deepEqual(

@@ -71,14 +71,15 @@ class Bench {
     const bench = await Bench.withLog({ ...DEFAULT_LOG_CONFIG, isCompacted: true })
     const log = bench.store.get('t', 0)!
     const record = { timestampMs: 1, key: Buffer.from('k'), value: Buffer.alloc(bytes, 'v') }
-    for (const baseOffset of offsets) {
-      const batch = encodeBatch([record], { baseOffset, leaderEpoch: 0 })
-      log.appendAsFollower(batch, 0, batch.length)
-    }
+    const batches = offsets.map((baseOffset) =>
+      encodeBatch([record], { baseOffset, leaderEpoch: 0 }),
+    )
+    log.appendAsFollower(batches[0]!, 0, batches[0]!.length)
     log.write()
     await bench.scheduler.complete(log.sync())
     bench.disk.killProcess()
-    bench.disk.replace(SEGMENT.replace('.log', '.sums'), undefined)
+    // Stored segments can have their first gap anywhere, although a follower rolls before it.
+    await bench.scheduler.complete(bench.disk.replaceFile(SEGMENT, Buffer.concat(batches)))
     return bench
   }
 

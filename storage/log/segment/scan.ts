@@ -15,8 +15,8 @@ import {
 import { resync } from './resync.ts'
 import { RELATIVE_OFFSET_MAX, type Segment } from './segment.ts'
 
-/** `scanIntact` starts with a small read, because a lookup usually ends after a few batches. */
-const FIRST_CHUNK_BYTES = 65_536
+/** A lookup starts with a small read, because it usually ends after a few batches. */
+export const FIRST_CHUNK_BYTES = 65_536
 const CHUNK_BYTES = 1_048_576
 
 export interface ScanStart {

@@ -204,7 +204,10 @@ export class SegmentIndexes implements IndexOwner {
     this.gapsRecord = 'absent'
   }
 
-  /** Indexes the batch at `position`. */
+  /**
+   * Indexes the batch at `position`. In a segment with gaps, every batch gets an entry, because
+   * nothing else can verify its base offset.
+   */
   note(
     position: number,
     batchBytes: number,
@@ -219,7 +222,7 @@ export class SegmentIndexes implements IndexOwner {
       this.maxTimestampMs = maxTimestampMs
       this.maxTimestampOffset = lastOffset
     }
-    if (this.bytesSinceEntry > intervalBytes) {
+    if (this.bytesSinceEntry > intervalBytes || this.#segment.hasGaps) {
       this.offsets.append(relativeOffset, position)
       this.#noteTime()
       this.bytesSinceEntry = 0

@@ -365,7 +365,7 @@ export class Segment implements FileOwner {
         this.#deps.shared.window.reset(this.file)
         stepEnd = position + REBUILD_STEP_BYTES
       }
-      this.walk(position, offset, offset, found)
+      this.walk(position, offset, offset, found, false)
       if (found.outcome === 'batch') {
         const { sizeBytes, lastOffset, maxTimestampMs } = found
         rebuilt.note(found.position, sizeBytes, lastOffset, maxTimestampMs, REBUILD_INTERVAL_BYTES)
@@ -473,8 +473,9 @@ export class Segment implements FileOwner {
 
   /**
    * Scans headers for `offset`, from a batch boundary whose base offset is at least `startOffset`.
+   * The batches that it passes are verified too, or a corrupt offset could hide the wanted one.
    */
-  walk(start: number, startOffset: number, offset: number, found: Found): void {
+  walk(start: number, startOffset: number, offset: number, found: Found, usesIndex = true): void {
     const { window } = this.#deps.shared
     let position = start
     let expected = startOffset
@@ -483,7 +484,13 @@ export class Segment implements FileOwner {
     found.endBefore = startOffset
     while (position < this.acceptedBytes) {
       const at = window.headerAt(position, this.acceptedBytes)
-      if (at < 0 || !this.continues(window.buffer, at, position, expected)) {
+      const isNext = at >= 0 && this.continues(window.buffer, at, position, expected)
+      // The check of the index may move the window, so the header is read first.
+      const base = isNext ? baseOffsetAt(window.buffer, at) : -1
+      const last = isNext ? base + lastOffsetDeltaAt(window.buffer, at) : -1
+      const size = isNext ? batchSizeAt(window.buffer, at) : 0
+      const maxTimestampMs = isNext && last >= offset ? maxTimestampAt(window.buffer, at) : -1
+      if (!isNext || (usesIndex && this.contradictsIndex(position, last))) {
         const next = resync(this, position + 1, expected)
         const nextOffset = next?.baseOffset ?? this.nextOffset
         if (offset < nextOffset) {
@@ -496,16 +503,13 @@ export class Segment implements FileOwner {
         expected = next.baseOffset
         continue
       }
-      const base = baseOffsetAt(window.buffer, at)
-      const last = base + lastOffsetDeltaAt(window.buffer, at)
-      const size = batchSizeAt(window.buffer, at)
       if (last >= offset) {
         found.outcome = 'batch'
         found.position = position
         found.sizeBytes = size
         found.baseOffset = base
         found.lastOffset = last
-        found.maxTimestampMs = maxTimestampAt(window.buffer, at)
+        found.maxTimestampMs = maxTimestampMs
         return
       }
       expected = last + 1

@@ -203,7 +203,7 @@ describe('storage/log/write/appender', () => {
     const operations = fixture.heal()
     fixture.follow('c', 9)
     await fixture.commit()
-    assert.deepEqual(operations, [`write ${pathOf(0)}`, `sync ${pathOf(0)}`])
+    assert.deepEqual(operations, [`write ${pathOf(1)}`, `sync ${pathOf(1)}`])
     fixture.follow('d', 2 ** 33)
     await fixture.commit()
     fixture.host.powerLoss()

@@ -276,7 +276,9 @@ export class Appender {
     const reach = lastOffset - state.offsets.end
     const appendedMs = timeIn(appendTimes, lastOffset)
     const wasOld = appendedMs !== undefined && this.#wasOldAt(appendedMs, nowMs)
-    if (this.#mustRoll(size, reach, maxTimestampMs, nowMs) || wasOld) {
+    // The earlier batches have a sparse index, which cannot verify them in a segment with gaps.
+    const isFirstGap = firstOffset > gapOffset && !state.active.hasGaps && !state.active.isEmpty
+    if (this.#mustRoll(size, reach, maxTimestampMs, nowMs) || wasOld || isFirstGap) {
       this.#withFreedSpace(() => this.roll())
     }
     if (firstOffset > gapOffset) this.#noteGap()

@@ -208,15 +208,18 @@ export class Housekeeping {
     return this.#work.isClosed || (!this.#isLast && this.#work.isAwaited)
   }
 
-  /** Rolls the active segment if its first record is too old. Throws StorageError. */
+  /**
+   * Rolls the active segment if its first record is too old. A segment with gaps rolls too, because
+   * recovery cannot verify the offsets that its saved index lacks. Throws StorageError.
+   */
   #rollIfOld(nowMs: number): void {
     const { active, config, topic } = this.#state
     if (active.isEmpty || this.#state.postponesRoll(nowMs)) return
     const isFuture = config.tier !== undefined && active.firstTimestampMs > nowMs
     const hasTime = active.firstTimestampMs >= 0 && !isFuture
     const firstMs = hasTime ? active.firstTimestampMs : active.createdMs
-    if (nowMs - firstMs <= rollAfterMs(config, topic, active.baseOffset)) return
-    this.#writer.appender.roll()
+    const isOld = nowMs - firstMs > rollAfterMs(config, topic, active.baseOffset)
+    if (isOld || active.hasGaps) this.#writer.appender.roll()
   }
 
   /** Deletes the segments that retention has expired. Rejects with StorageError. */
