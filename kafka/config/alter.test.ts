@@ -105,6 +105,17 @@ describe('kafka/config/alter', () => {
     assert.ok('error' in alterIncrementally('topic', new Map(), enabled, compacting))
   })
 
+  it('keeps tombstones for a week and markers for a day, unless a time is set', () => {
+    const daysOf = (overrides: [string, string][], flags = {}) => {
+      const broker = loadSettings({ flags: { 'node.id': '1', ...flags } })
+      const { log } = topicLogConfig(new Map(overrides), broker)
+      return [log.deleteRetentionMs / 86_400_000, log.markerRetentionMs / 86_400_000]
+    }
+    assert.deepEqual(daysOf([]), [7, 1])
+    assert.deepEqual(daysOf([['delete.retention.ms', '172800000']]), [2, 2])
+    assert.deepEqual(daysOf([], { 'log.cleaner.delete.retention.ms': '172800000' }), [2, 2])
+  })
+
   it('replaces the whole set', () => {
     const current = new Map([
       ['retention.ms', '5'],

@@ -107,11 +107,14 @@ export function topicLogConfig(
   const fields = TOPIC_SETTINGS.flatMap(({ name, type, logField }) =>
     logField === undefined ? [] : [[logField, type === 'LONG' ? number(name) : raw(name)] as const],
   )
+  const isDeletionSet =
+    overrides.has('delete.retention.ms') || settings.isSet('log.cleaner.delete.retention.ms')
   const log: LogConfig = {
     ...DEFAULT_LOG_CONFIG,
     ...Object.fromEntries(fields),
     isCompacted: policies.includes('compact'),
     isDeleted: policies.includes('delete'),
+    ...(isDeletionSet && { markerRetentionMs: number('delete.retention.ms') }),
     ...(tier && { tier }),
   }
   const throttledReplicas = raw('leader.replication.throttled.replicas')

@@ -37,7 +37,11 @@ const KAFKA_TOPIC_SETTINGS: readonly TopicSetting[] = [
   long('delete.retention.ms', { log: 'deleteRetentionMs' }, atLeast(0), {
     level: 0,
     broker: 'log.cleaner.delete.retention.ms',
-  }).is('How long tombstones remain readable in a compacted topic.'),
+  }).is(
+    'How long tombstones remain readable in a compacted topic. Transaction markers remain for ' +
+      'one day, or for this time if it is set.',
+    { kafkaDefault: '86400000' },
+  ),
   long('file.delete.delay.ms', { log: 'fileDeleteDelayMs' }, atLeast(0), {
     level: 0,
     broker: 'log.segment.delete.delay.ms',

@@ -5,6 +5,7 @@ import type { Logger } from '../../base/logger.ts'
 import type { PartitionStatus } from '../../base/wire/messages/mirror.ts'
 import type { RestoreImage } from '../../kafka/metadata/image/image.ts'
 import type { Slots } from '../../storage/log/concurrency.ts'
+import { DEFAULT_LOG_CONFIG } from '../../storage/log/config.ts'
 import { restorePartition } from '../../storage/tier/backup/restore.ts'
 import { Superseded } from '../../storage/tier/upload.ts'
 import { isTaskError } from '../tier/led-partition.ts'
@@ -116,7 +117,8 @@ export class PartitionCopy {
     const { isCompacted, deleteRetentionMs } = term.log.config
     if (!isCompacted || clock.monotonicMs() < this.#saveAtMs) return
     const syncedMs = Math.floor(nowMs() - this.behindMs)
-    const isDue = syncedMs - this.#restore.syncedMs > deleteRetentionMs / 4
+    const keptMs = Math.min(deleteRetentionMs, DEFAULT_LOG_CONFIG.markerRetentionMs)
+    const isDue = syncedMs - this.#restore.syncedMs > keptMs / 4
     // With a shorter retention, the saved time would be too old to help.
     if (!isDue || deleteRetentionMs <= SAVE_MS_MIN) return
     this.#saveAtMs = clock.monotonicMs() + SAVE_MS_MIN

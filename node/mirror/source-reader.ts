@@ -17,6 +17,7 @@ import {
 import type { RestoreImage } from '../../kafka/metadata/image/image.ts'
 import type { MirrorNote } from '../../kafka/metadata/tier/mirror-changes.ts'
 import type { PartitionEnd, Truncation } from '../../libraries/client/fetcher.ts'
+import { DEFAULT_LOG_CONFIG } from '../../storage/log/config.ts'
 import { ReadPlan } from '../../storage/log/partition-log.ts'
 import { adapt, LOST, type RestoreStep } from '../../storage/tier/backup/restore.ts'
 import { checkCurrent, Superseded } from '../../storage/tier/upload.ts'
@@ -245,7 +246,15 @@ export class SourceReader implements Subscriber {
     const { isCompacted, deleteRetentionMs } = term.log.config
     const behindMs = feed.cluster.clock.monotonicMs() - progress.syncedMs
     const isEmpty = term.log.logEndOffset === term.log.logStartOffset
-    if (!isCompacted || isEmpty || behindMs <= deleteRetentionMs) return undefined
+    if (!isCompacted || isEmpty) return undefined
+    if (behindMs <= deleteRetentionMs) {
+      // The settings do not show whether the source keeps markers for longer than by default.
+      const isOpen = term.log.producers.firstOpenOffset !== undefined
+      if (!isOpen || behindMs <= DEFAULT_LOG_CONFIG.markerRetentionMs) return undefined
+      return new Diverged(
+        'The copy was behind for longer than a day, so it may have missed the end of a transaction',
+      )
+    }
     return new Diverged(
       `The copy was behind for longer than delete.retention.ms (${deleteRetentionMs}), so it may ` +
         'have missed tombstones; raise that setting in the source',

@@ -20,6 +20,8 @@ export interface LogConfig {
   readonly minCompactionLagMs: number
   readonly maxCompactionLagMs: number
   readonly deleteRetentionMs: number
+  /** Transaction markers are kept for `deleteRetentionMs`, but at most for this long. */
+  readonly markerRetentionMs: number
   readonly minCleanableDirtyRatio: number
   readonly maxMessageBytes: number
   readonly timestampType: 'CreateTime' | 'LogAppendTime'
@@ -47,7 +49,7 @@ export interface TierConfig extends Pick<LogConfig, 'retentionMs' | 'retentionBy
 
 const DAY_MS = 86_400_000
 
-/** Kafka's defaults, apart from `flush`. The topic and broker settings take theirs from here. */
+/** The topic and broker settings take their defaults from here. */
 export const DEFAULT_LOG_CONFIG: LogConfig = {
   segmentBytes: 1_073_741_824,
   segmentMs: 7 * DAY_MS,
@@ -60,7 +62,8 @@ export const DEFAULT_LOG_CONFIG: LogConfig = {
   isDeleted: true,
   minCompactionLagMs: 0,
   maxCompactionLagMs: Number.MAX_SAFE_INTEGER,
-  deleteRetentionMs: DAY_MS,
+  deleteRetentionMs: 7 * DAY_MS,
+  markerRetentionMs: DAY_MS,
   minCleanableDirtyRatio: 0.5,
   maxMessageBytes: 1_048_588,
   timestampType: 'CreateTime',

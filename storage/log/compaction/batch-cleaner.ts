@@ -75,6 +75,7 @@ export interface BatchCleanerOptions {
   /** Tombstones and markers whose delete horizon is at or before this time may be removed. */
   readonly deletionsNowMs: number
   readonly deleteRetentionMs: number
+  readonly markerRetentionMs: number
   readonly tally: CleaningTally
 }
 
@@ -133,8 +134,7 @@ export class BatchCleaner {
     const horizon = deleteHorizonAt(source, position)
     const isPastHorizon = horizon !== undefined && horizon <= this.#options.deletionsNowMs
     const count = recordCountAt(source, position)
-    // A marker is kept for as long as a tombstone, so that slow consumers still see how the
-    // transaction ended.
+    // A marker outlasts its records, so that slow consumers still see how the transaction ended.
     if (count === 0 || (isDiscarded && (!isControl || isPastHorizon))) {
       if (count > 0 && isControl) this.#noteGone(lastOffsetAt(source, position))
       this.#drop(source, position, count, sink)
@@ -167,10 +167,10 @@ export class BatchCleaner {
     }
     // Yield first, because the batch may have to be compressed.
     if (slices.isOver()) await slices.rest()
+    const { nowMs, markerRetentionMs, deleteRetentionMs } = this.#options
+    const keptMs = isControl ? markerRetentionMs : deleteRetentionMs
     // The cluster's time can have a fraction, which would corrupt the timestamp deltas.
-    const deleteHorizonMs = isFirstSight
-      ? Math.floor(this.#options.nowMs) + this.#options.deleteRetentionMs
-      : undefined
+    const deleteHorizonMs = isFirstSight ? Math.floor(nowMs) + keptMs : undefined
     const batch = rebuildBatch(source, position, { records, kept, deleteHorizonMs })
     sink.write(batch, 0, batch.length)
   }

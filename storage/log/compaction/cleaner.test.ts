@@ -131,7 +131,7 @@ describe('storage/log/compaction/cleaner', () => {
     assert.deepEqual(valuesOf(log), ['0 null=x', '2 null=null', '5 b=1'])
   })
 
-  it('keeps a tombstone until deleteRetentionMs after the pass that saw it first', async () => {
+  it('keeps a tombstone for seven days after the pass that saw it first', async () => {
     const { cleaner, log } = setUp()
     log.append(['a', '1'], ['b', '1'])
     log.append(['a', null])
@@ -140,16 +140,16 @@ describe('storage/log/compaction/cleaner', () => {
     assert.deepEqual(valuesOf(log), ['1 b=1', '2 a=null'])
     const batch = log.batches().at(-1)!
     assert.notEqual(batch[ATTRIBUTES_AT + 1]! & DELETE_HORIZON_BIT, 0)
-    assert.equal(deleteHorizonAt(batch, 0), NOW_MS + DAY_MS)
+    assert.equal(deleteHorizonAt(batch, 0), NOW_MS + 7 * DAY_MS)
     assert.equal(log.records().at(-1)!.timestampMs, log.timestampOf(2))
 
     log.append(['c', '1'])
     log.roll()
-    await cleaner.clean(log, NOW_MS + DAY_MS - 1)
+    await cleaner.clean(log, NOW_MS + 7 * DAY_MS - 1)
     assert.deepEqual(valuesOf(log), ['1 b=1', '2 a=null', '3 c=1'])
     log.append(['d', '1'])
     log.roll()
-    await cleaner.clean(log, NOW_MS + DAY_MS)
+    await cleaner.clean(log, NOW_MS + 7 * DAY_MS)
     assert.deepEqual(valuesOf(log), ['1 b=1', '3 c=1', '4 d=1'])
   })
 
@@ -161,7 +161,7 @@ describe('storage/log/compaction/cleaner', () => {
     const before = timestamps()
     await cleaner.clean(log, NOW_MS + 0.75)
     assert.deepEqual(timestamps(), before)
-    assert.equal(deleteHorizonAt(log.batches()[0]!, 0), NOW_MS + DAY_MS)
+    assert.equal(deleteHorizonAt(log.batches()[0]!, 0), NOW_MS + 7 * DAY_MS)
   })
 
   it('preserves the LogAppendTime of a batch', async () => {

@@ -337,6 +337,7 @@ class Pass implements AbortedSource {
   }
 
   #batchCleaner(map: KeyMap, start: number, end: number, nowMs: number): BatchCleaner {
+    const { deleteRetentionMs, markerRetentionMs } = this.#log.config
     return new BatchCleaner({
       map,
       slices: this.#deps.slices,
@@ -346,7 +347,8 @@ class Pass implements AbortedSource {
       nowMs,
       // Mutation test: drop-tombstones-early
       deletionsNowMs: this.#dropsTombstones ? nowMs : nowMs - REPLICA_WAIT_MS_MAX,
-      deleteRetentionMs: this.#log.config.deleteRetentionMs,
+      deleteRetentionMs,
+      markerRetentionMs: Math.min(markerRetentionMs, deleteRetentionMs),
       tally: this.#deps.tally,
     })
   }

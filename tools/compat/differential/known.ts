@@ -76,6 +76,12 @@ export const KNOWN: readonly Known[] = [
     reason: 'default.replication.factor is 3, capped at the number of nodes',
   },
   {
+    request: /DescribeConfigs|CreateTopics/,
+    path: /\.configs\.(log\.cleaner\.)?delete\.retention\.ms\./,
+    kafka: /86400000/,
+    reason: 'tombstones are kept for seven days by default',
+  },
+  {
     request: /DescribeConfigs/,
     path: /\.configs\.offsets\.retention\.minutes\./,
     kafka: /10080/,
