@@ -179,7 +179,7 @@ export async function release(locked: Locked, how: { mayMarkClean: boolean }): P
 }
 
 /**
- * Ranks one of several complete copies of a log that were found in different directories. The criteria, in
+ * Ranks one of several complete copies of a log in different directories. The criteria, in
  * order: the copy has the current topic ID, its directory was used more recently, and the metadata
  * assigns the replica to that directory.
  */
