@@ -61,6 +61,8 @@ async function make(version: string): Promise<void> {
   writeFileSync(join(TARGET, bill), await billOfMaterials())
   const fixture = `${FIXTURES}/${version}.json.gz`
   await must(process.execPath, ['dist/chaos-tests/upgrade/make.js', fixture])
+  const streams = `chaos-tests/upgrade/streams/fixtures/${version}.json.br`
+  await must(process.execPath, ['dist/chaos-tests/upgrade/streams/make.js', streams])
   const peers = `chaos-tests/upgrade/peer-versions/${version}.json`
   const recorded = { highestLevel: RECORDS_VERSION, table: PEER_VERSIONS }
   writeFileSync(peers, `${JSON.stringify(recorded, null, 2)}\n`)
@@ -71,9 +73,9 @@ async function make(version: string): Promise<void> {
     return `${sum}  ${name}\n`
   })
   writeFileSync(join(TARGET, 'SHA256SUMS'), sums.join(''))
-  say(`dist/release: ${filename}, ${bill}, SHA256SUMS; ${fixture} and ${peers} are new`)
+  say(`dist/release: ${filename}, ${bill}, SHA256SUMS; ${fixture}, ${streams} and ${peers} are new`)
   say(
-    `next: git add ${fixture} ${peers} && git commit, git tag v${version}, ` +
+    `next: git add ${fixture} ${streams} ${peers} && git commit, git tag v${version}, ` +
       `npm publish dist/release/${filename}`,
   )
 }
