@@ -1,16 +1,15 @@
-/** Passes the state of a stream application between the released libraries and the current one. */
+/** Passes the state of a stream application between the previous release and the current code. */
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { type Client, connect } from '../../libraries/client/client.ts'
 import * as current from '../../libraries/streams/app.ts'
 import { startCluster, type TestCluster } from '../../testing/cluster.ts'
 import { runCommand } from '../../tools/rig/command.ts'
 import { temporaryDirectory } from '../../tools/rig/processes.ts'
-import { RELEASES } from '../../tools/rig/releases.ts'
-import { prepareRelease, Unavailable } from '../../tools/rig/toolchains.ts'
+import { PREVIOUS_RELEASE } from '../../tools/rig/releases.ts'
+import { orSkip, prepareRelease } from '../../tools/rig/toolchains.ts'
 
 type Library = typeof current
 
@@ -46,18 +45,11 @@ describe('chaos-tests/upgrade: stream state', function () {
   let cluster: TestCluster
   let client: Client
   let directory: string
-  const released: Library[] = []
+  let previous: Library
 
   before(async function () {
-    const releases = RELEASES.filter(({ format }) => format >= 4)
-    // On a new machine, each release is built first.
-    this.timeout(releases.length * this.timeout())
-    for (const { commit } of releases) {
-      const program = await prepareRelease(commit).catch((error) => {
-        return error instanceof Unavailable ? skip(this, error.message) : Promise.reject(error)
-      })
-      released.push(await import(join(program, '../../libraries/streams.js')))
-    }
+    const program = await orSkip(this, prepareRelease(PREVIOUS_RELEASE.commit))
+    previous = await import(join(program, '../../libraries/streams.js'))
     directory = temporaryDirectory('state')
     cluster = await startCluster()
     client = await connect({ brokers: cluster.brokers, handleSignals: false })
@@ -109,18 +101,15 @@ describe('chaos-tests/upgrade: stream state', function () {
   }
 
   it('gives the same results across upgrades and a rollback', async () => {
-    const previous = released.at(-1)!
     const expected = await play('same', Array(4).fill(previous), true)
-    for (const [at, first] of released.entries()) {
-      for (const keepsFiles of [true, false]) {
-        const libraries = [first, current, previous, current]
-        assert.deepEqual(await play(`${keepsFiles}${at}`, libraries, keepsFiles), expected)
-      }
+    for (const keepsFiles of [true, false]) {
+      const libraries = [previous, current, previous, current]
+      assert.deepEqual(await play(`${keepsFiles}`, libraries, keepsFiles), expected)
     }
   })
 
   it("resets dropped stores, but not another application's topic of that name", async () => {
-    const library = released.at(-1)!
+    const library = previous
     const run = async (name: string, store: string) => {
       const counting = library.app(name, (t) => ({
         counts: t.stream(topicOf(library, 'clicks')).count(store),

@@ -13,8 +13,9 @@ import { Fetcher } from './fetcher.ts'
 import { DRAIN_MS_MAX } from './flow/calls/lanes.ts'
 import { expireCopy } from './flow/windows/windowed-state.ts'
 import { Membership } from './membership.ts'
+import { migrate } from './migrations/migrate.ts'
 import { progressIn } from './offset-metadata.ts'
-import { keyOf, type TopicPartition } from './partition.ts'
+import { keyOf, type Output, type TopicPartition } from './partition.ts'
 import { committersOf } from './predecessors.ts'
 import type { RunContext } from './run-context.ts'
 import { type Changelog, isEmpty, TopicChangelog } from './state/changelog.ts'
@@ -29,6 +30,8 @@ import { TopicIds } from './topic-watch.ts'
 
 /** How long a drain waits for one call. */
 const DRAIN_MS = 3000
+/** Thrown to end the migration of a partition that this instance no longer has. */
+const UNWANTED = Symbol('unwanted')
 
 export class Assignment implements Holder, CommitListener {
   readonly membership: Membership
@@ -105,7 +108,11 @@ export class Assignment implements Holder, CommitListener {
   async #open(found: CommittedPosition, ticket: object): Promise<void> {
     const isWanted = () => this.#tickets.get(keyOf(found)) === ticket && !this.#run.isClosed
     if (!isWanted()) return
-    const { position, stores } = await this.#run.withRetries(() => this.#load(found))
+    const loaded = await this.#run
+      .withRetries(() => this.#load(found, isWanted))
+      .catch((error: unknown) => (error === UNWANTED ? undefined : Promise.reject(error)))
+    if (loaded === undefined) return
+    const { position, stores } = loaded
     if (!isWanted()) {
       for (const { committed } of stores.values()) void committed.close()
       return
@@ -116,8 +123,8 @@ export class Assignment implements Holder, CommitListener {
     this.commits.add(position, found.offset)
   }
 
-  /** Determines a partition's starting offset and restores its state stores. */
-  async #load(found: CommittedPosition) {
+  /** Determines a partition's starting offset, and migrates and restores its state stores. */
+  async #load(found: CommittedPosition, isWanted: () => boolean) {
     const { topics, topology, options, tasks, app } = this.#run
     const { topic, partition } = found
     const { offset, metadata } = this.#recreated.has(keyOf(found))
@@ -142,7 +149,13 @@ export class Assignment implements Holder, CommitListener {
       isCompacted: (name) => facts.isCompacted(name),
       isEmpty: async (source, at) => isEmpty(await this.#changelog(source, at)),
     }
-    return { position, stores: await loadStores(access, app, position) }
+    const commit = async (outputs: readonly Output[]) => {
+      const ends = await this.commits.commitUnopened(outputs, position, isWanted)
+      if (ends === undefined) throw UNWANTED
+      return ends
+    }
+    const migrated = await migrate({ ...access, commit }, app, position)
+    return { position: migrated, stores: await loadStores(access, app, migrated) }
   }
 
   onClaimed(place: TopicPartition): void {
@@ -164,6 +177,8 @@ export class Assignment implements Holder, CommitListener {
       await this.drain(open)
       await this.commits.commitAll(() => this.commits.drop(open))
     }
+    // A migration may be committing for a partition that is not open yet.
+    if (open.length < places.length) await this.commits.ended
     for (const place of places) this.fetcher.leaving.delete(keyOf(place))
   }
 

@@ -125,6 +125,30 @@ export class CommitLoop {
     }
   }
 
+  /**
+   * Commits records for a partition that is not open yet, between the other commits. It retries
+   * through rebalances, so repeating the records must be harmless. Returns the offsets after them,
+   * or undefined once the partition is no longer wanted.
+   */
+  async commitUnopened(
+    outputs: readonly Output[],
+    position: Position,
+    isWanted: () => boolean,
+  ): Promise<ReadonlyMap<string, number> | undefined> {
+    const ends = new Map<string, number>()
+    const isOwner = () => isWanted() && this.#membership.member.lease.isHeld()
+    while (isWanted()) {
+      const attempt = this.ended.then(async () => {
+        if (!isOwner() || !(await this.committer.claim([position])) || !isOwner()) return false
+        return (await this.committer.commit(outputs, [position], ends)) === 'committed'
+      })
+      this.ended = Promise.allSettled([attempt]).then(() => {})
+      if (await attempt) return ends
+      await this.#run.cluster.pause(AGAIN_MS)
+    }
+    return undefined
+  }
+
   /** Commits the work finished so far. `then` runs before the next commit. Never rejects. */
   #commit(then?: (isCommitted: boolean) => void): Promise<void> {
     if (this.#nextCommit === undefined) {

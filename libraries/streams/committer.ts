@@ -139,7 +139,8 @@ export class AtLeastOnce implements Committer {
     const results: Output[] = []
     const timers: Output[] = []
     for (const output of outputs) {
-      if (output.record.value !== null && this.#timerChangelogs.has(output.topic)) {
+      if (output.isOrdered) results.push(output)
+      else if (output.record.value !== null && this.#timerChangelogs.has(output.topic)) {
         timers.push(output)
       } else (changes.get(output.topic) ?? results).push(output)
     }

@@ -8,15 +8,13 @@ import type { Holder } from '../client/group/membership.ts'
 import type { GroupMember } from '../client/group-member.ts'
 import type { KeepAlive } from '../client/keep-alive/keep-alive.ts'
 import { blockMessage } from '../client/keep-alive/monitor.ts'
-import { RANGE } from '../client/range-assignor.ts'
 import { Fence } from './fence.ts'
 import { type Definition, inputsOf } from './graph/definition.ts'
 import { topicsOf } from './graph/graph.ts'
 import { Identity } from './identity.ts'
 import type { TopicPartition } from './partition.ts'
 import { OUTAGE_MS_MAX, type RunContext } from './run-context.ts'
-import { groupReportsIn, isPassing, processIdOf, TaskAssignor } from './task-assignor.ts'
-import type { GroupReports } from './tasks/task-time.ts'
+import { isPassing, processIdOf, TaskAssignor } from './task-assignor.ts'
 
 /** Heartbeats are frequent because their responses tell an instance that a rebalance has begun. */
 const HEARTBEATS_A_SESSION = 20
@@ -52,7 +50,6 @@ export class Membership {
         had: this.identity.had,
         together: togetherIn(app),
       }),
-      otherAssignors: [RANGE],
       keeper: this.keeper,
       onUnstable: (committers) => this.fence.onHeldUp(committers),
       onJoined: (assigned) => this.#onJoined(assigned),
@@ -66,11 +63,6 @@ export class Membership {
   /** The partitions assigned to this instance. */
   get assignment(): readonly TopicPartition[] {
     return this.#group.assignment
-  }
-
-  /** Which watermark records the oldest version of the library among the members writes. */
-  get groupReports(): GroupReports {
-    return groupReportsIn(this.member.userData)
   }
 
   /** Whether this instance has dropped out of the group, so that others may own its partitions. */

@@ -5,21 +5,25 @@
  *
  *     ID timeMs reachedMs processed.toOffset processed.last.ms processed.last.offset delayMs notes
  *
- * Version 0.1 accepts only numbers, so `notes` is JSON whose bytes are written as one integer.
+ * `notes` is JSON in one of the forms of numeric-json.ts.
  */
 import { digitsOf, jsonIn } from '../client/group/numeric-json.ts'
+import { migrationNotesOf } from './migrations/notes.ts'
+import { processedWithoutTie } from './migrations/old-records.ts'
 import type { Notes, Position, TopicPartition } from './partition.ts'
 
 type Progress = Omit<Position, keyof TopicPartition | 'offset'>
 type EncodedNotes = Notes & { readonly tie?: string }
 
+/** Matches the ID with the numbers, and then any notes that are not a number. */
+const METADATA = /^(\S*(?: -?\d+)+)(?: ([{z].*))?$/s
+
 export function metadataOf(transactionalId: string, progress: Progress): string {
   const { timeMs = -1, reachedMs = -1, processed, delayMs = -1, keys } = progress
   const { toOffset = -1, last, hasNoTie } = processed ?? {}
-  const { loggedAs, hasWholeRows, withOwnKeys, loops, followers, samples, reports, ahead } =
-    progress
+  const { loggedAs, loops, followers, samples, reports, ahead } = progress
   const tie = hasNoTie ? undefined : last?.tie
-  const ofStores = { loggedAs, hasWholeRows, withOwnKeys }
+  const ofStores = { loggedAs, ...migrationNotesOf(progress) }
   const json = JSON.stringify({ ...ofStores, loops, followers, samples, reports, ahead, tie, keys })
   const notes = json === '{}' ? -1 : digitsOf(json)
   const sorted = [toOffset, last?.ms ?? -1, last?.offset ?? -1]
@@ -34,17 +38,21 @@ export function transactionalIdIn(metadata: string): string {
 
 /** Nothing is known if another program wrote the metadata, as when a tool has reset the offset. */
 export function progressIn(metadata = ''): Progress {
-  if (!/^\S*( -?\d+)+$/.test(metadata)) return {}
-  const fields = metadata.split(' ')
+  const [, numbers, text] = METADATA.exec(metadata) ?? []
+  if (numbers === undefined) return {}
+  const fields = numbers.split(' ')
   const [, timeMs = -1, reachedMs = -1, toOffset, ms, offset = -1, delayMs = -1] =
     fields.map(Number)
-  const { tie, ...notes } = (jsonIn(fields[7]) ?? {}) as EncodedNotes
-  const last = { ms: ms!, tie: tie ?? '', offset }
+  const { tie, ...notes } = (jsonIn(text ?? fields[7]) ?? {}) as EncodedNotes
+  const last = { ms: ms!, offset }
   return {
     timeMs,
     reachedMs,
     ...(offset !== -1 && {
-      processed: { toOffset: toOffset!, last, ...(tie === undefined && { hasNoTie: true }) },
+      processed:
+        tie === undefined
+          ? processedWithoutTie(toOffset!, last)
+          : { toOffset: toOffset!, last: { ...last, tie } },
     }),
     ...(delayMs !== -1 && { delayMs }),
     ...notes,

@@ -1,5 +1,6 @@
 /** Partitions, positions in them and output records. */
 import type { ProducerRecord } from '../client/producer-record.ts'
+import type { MigrationNotes } from './migrations/notes.ts'
 import type { Highest } from './time/feed.ts'
 import type { ProgressMs, Stamp } from './time/stamp.ts'
 
@@ -20,7 +21,7 @@ export interface Rank extends Stamp {
 export interface Processed {
   readonly toOffset: number
   readonly last: Rank
-  /** Set if version 0.1 processed them, which orders a millisecond by offset alone. */
+  /** Set if the records of a millisecond were processed in the order of their offsets. */
   readonly hasNoTie?: true
 }
 
@@ -39,14 +40,10 @@ export interface KeyNotes {
   readonly orders?: readonly PropertyOrder[]
 }
 
-/** What an instance records with an offset, beyond the fields that version 0.1 knows. */
-export interface Notes {
+/** What an instance records with an offset, beyond the times and the processed records. */
+export interface Notes extends MigrationNotes {
   /** The name of the table whose changelog has the topic's rows as of the offset. */
   readonly loggedAs?: string
-  /** Whether that changelog has the rows as they were written, which version 0.2 did not keep. */
-  readonly hasWholeRows?: true
-  /** The large stores that are known to have no key in another encoding than their own. */
-  readonly withOwnKeys?: readonly string[]
   /** The handlers that are known to write to input topics, as `HANDLER TOPIC`. */
   readonly loops?: readonly string[]
   /** The operators that releases have added to tables, and that the committer's program has. */
@@ -87,6 +84,8 @@ export interface Output {
   readonly topic: string
   readonly record: ProducerRecord
   readonly isWatermark?: true
+  /** Set if a commit must write the record in its given order, even if it is a tombstone. */
+  readonly isOrdered?: true
 }
 
 export const keyOf = ({ topic, partition }: TopicPartition): string => `${topic}/${partition}`

@@ -82,7 +82,6 @@ export class Run implements RunContext {
       topics: this.topics.facts,
       isEager: false,
       mayCommitInPart: this.options.guarantee === 'at-least-once',
-      groupReports: () => this.#assignment.membership.groupReports,
       isOwner: () => this.#assignment.membership.member.lease.isHeld(),
       commitEveryMs: this.options.commitEveryMs,
       log,

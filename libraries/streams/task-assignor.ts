@@ -18,7 +18,6 @@ import {
   type Share,
 } from '../client/assignor.ts'
 import { keyOf } from './partition.ts'
-import type { GroupReports } from './tasks/task-time.ts'
 
 export interface TaskAssignorOptions {
   /** Identifies this instance, and survives a restart with the same state directory. */
@@ -29,15 +28,8 @@ export interface TaskAssignorOptions {
   readonly had?: readonly Assigned[]
 }
 
-/**
- * Later versions may append fields, such as racks or the state lag of each task. An application is
- * upgraded independently of the nodes, so a group can have members of any earlier version.
- */
+/** Later versions may append fields, such as racks or the state lag of each task. */
 const VERSION = 3
-/** Members of an earlier version would fail at a watermark record in a repartition topic. */
-const WATERMARKS_SINCE = 2
-/** Members of an earlier version write watermarks only to some repartition topics. */
-const STAMPS_SINCE = 3
 const userData = compile(
   struct({
     version: int16(),
@@ -73,15 +65,13 @@ class Member {
   readonly together: readonly (readonly string[])[]
   readonly owned: readonly Assigned[]
   readonly generation: number
-  readonly version: number
   readonly tasks = new Set<Task>()
   readonly #had: ReadonlySet<string>
   readonly #kinds = new Map<number, number>()
 
   constructor({ memberId, metadata }: JoinedMember) {
     const { topics, userData: encoded, owned, generation } = decodeSubscription(metadata)
-    const { version, together, had } = userData.decodeRequest(encoded!)
-    this.version = version
+    const { together, had } = userData.decodeRequest(encoded!)
     this.memberId = memberId
     this.topics = new Set(topics)
     this.together = [...together].map((row) => [...row.topics].map((at) => topics[at]!))
@@ -166,11 +156,10 @@ export class TaskAssignor implements Assignor {
       return { member, own: new Set(own) }
     })
     const isPassing = shares.some(({ member, own }) => own.size < member.tasks.size)
-    const version = Math.min(VERSION, ...members.map((member) => member.version))
     return shares.map(({ member: { memberId }, own }) => ({
       memberId,
       assigned: tasks.filter((task) => own.has(task)).flatMap(({ places }) => places),
-      userData: assignmentData.encode({ version, isPassing }),
+      userData: assignmentData.encode({ version: VERSION, isPassing }),
     }))
   }
 }
@@ -178,13 +167,6 @@ export class TaskAssignor implements Assignor {
 /** Whether a member is revoking partitions that another will receive in the next generation. */
 export function isPassing(userData: Buffer | null): boolean {
   return userData !== null && assignmentData.decodeRequest(userData).isPassing
-}
-
-/** An assignment has the lowest version among the members. */
-export function groupReportsIn(userData: Buffer | null): GroupReports {
-  const version = userData === null ? 0 : assignmentData.decodeRequest(userData).version
-  if (version >= STAMPS_SINCE) return 'all'
-  return version >= WATERMARKS_SINCE ? 'some' : 'none'
 }
 
 /** Returns the process ID in a subscription, or undefined if the subscription has no user data. */

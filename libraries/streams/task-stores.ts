@@ -1,15 +1,13 @@
 /** Restores the state stores of a task. */
-import { bytesOf } from '../../base/byte-text.ts'
 import { UserError } from '../../base/errors.ts'
 import type { Log } from '../client/observe/log.ts'
 import type { Definition } from './graph/definition.ts'
-import type { Backfill, LoadedStore, Node, Source } from './graph/graph.ts'
+import type { Backfill, LoadedStore, Node } from './graph/graph.ts'
 import type { Position } from './partition.ts'
 import type { CommittedStore, StoredValue, StoreSource } from './state/committed-store.ts'
-import { isRowCodec, topicSourceOf } from './stores/foreign-records.ts'
+import { topicSourceOf } from './stores/foreign-records.ts'
 import { RowSample, type Verdict } from './stores/row-sample.ts'
-import { notReadyIn, type SchemaWaiter } from './stores/schema-codecs.ts'
-import { canHaveSpellings, Spellings, spellingsIn } from './stores/spellings.ts'
+import type { SchemaWaiter } from './stores/schema-codecs.ts'
 import type { Store } from './stores/store.ts'
 import { sourceOf } from './stores/store-form.ts'
 import { loadStore } from './tasks/load.ts'
@@ -17,8 +15,6 @@ import { builtKeyOf, followerIn, type Topology, topologyTopicOf } from './topolo
 
 /** The samples are noted in the metadata of an offset, which is limited to 4 KiB. */
 const SAMPLES_MAX = 12
-/** A smaller store is scanned for spellings at each start, which is quick. */
-const NOTED_KEYS_MIN = 10_000
 
 export interface StoreAccess {
   /** Restores a store up to the changelog offset `end`, or to the end of the changelog. */
@@ -59,75 +55,14 @@ export async function loadStores(
       }
       samples.push(sample)
     }
-    return [store!.name, { ...own, samples, ...(backfill && { backfill }) }] as const
+    const hasEqualKeys = position.withEqualKeys?.some((name) => name === store!.handler) === true
+    return [store!.name, { ...own, samples, hasEqualKeys, ...(backfill && { backfill }) }] as const
   })
-  const stores = new Map<string, LoadedStore>(await Promise.all(loaded))
-  const byOwner = new Map<string, Store[]>()
-  for (const { store } of storesWith(app, position.topic)) {
-    const isLogged = store!.isCopy && access.backupOf(store!) !== undefined
-    const owner = isLogged ? store!.name : store!.handler
-    if (owner === undefined || !canHaveSpellings(store!)) continue
-    byOwner.set(owner, [...(byOwner.get(owner) ?? []), store!])
-  }
-  for (const owned of byOwner.values()) await findSpellings(access, app, position, owned, stores)
-  return stores
-}
-
-/**
- * Scans the stores of a handler, or the changelog of a table, for keys that version 0.2 has stored
- * as they were written. Adds the result to `loaded`.
- */
-async function findSpellings(
-  access: StoreAccess,
-  app: Definition,
-  { topic, partition, withOwnKeys = [] }: Position,
-  stores: readonly Store[],
-  loaded: Map<string, LoadedStore>,
-): Promise<void> {
-  const all = stores.map(({ name }) => loaded.get(name)!.committed)
-  const scan = { keyCount: 0 }
-  const isKnown = stores.every(({ name }) => withOwnKeys.includes(name))
-  let spellings: Spellings | undefined
-  let duplicate: string | undefined
-  for (const [at, store] of isKnown ? [] : stores.entries()) {
-    for await (const { id, stored } of spellingsIn(store, all[at]!, scan)) {
-      if (store.isCopy) return warnOfDuplicate(access, store, partition, stored)
-      // Restoring up to offset 0 gives an empty store.
-      const index = { name: `${store.handler}+keys`, changelog: store.changelog, isRebuilt: true }
-      spellings ??= new Spellings(store, await access.open(index, partition, 0))
-      if (!(await spellings.add(id, stored, all))) duplicate ??= stored
-    }
-  }
-  if (duplicate !== undefined) warnOfDuplicate(access, stores[0]!, partition, duplicate)
-  // Version 0.2 removes the note only from the offsets that it commits.
-  const isOnlyInput = app.parts.some(({ sources }) => {
-    return sources.every(({ source }) => source!.topic.name === topic)
-  })
-  const isNoted = (isKnown || scan.keyCount >= NOTED_KEYS_MIN) && (stores[0]!.isCopy || isOnlyInput)
-  for (const { name } of stores) {
-    const one = loaded.get(name)!
-    if (spellings !== undefined) {
-      loaded.set(name, { ...one, spellings, committed: spellings.viewOf(one.committed) })
-    } else if (isNoted) loaded.set(name, { ...one, hasOwnKeys: true })
-  }
-}
-
-function warnOfDuplicate(access: StoreAccess, store: Store, partition: number, stored: string) {
-  const key = bytesOf(stored).toString()
-  const name = store.handler ?? store.name
-  access.log(
-    store.isCopy
-      ? `table ${name} has stored key ${key} in partition ${partition} in a producer's encoding, ` +
-          'which no lookup or update finds; give the table a new name, so that it is read again'
-      : `${name} has separate state or timers for key ${key} and an equal key in partition ` +
-          `${partition}, and possibly for others; they stay separate until the handler deletes ` +
-          'one, or until you give it a new name and process its input again',
-    { event: 'streams.key_duplicated', store: name, partition, key },
-  )
+  return new Map<string, LoadedStore>(await Promise.all(loaded))
 }
 
 /** A task's stores are loaded with its first topic, and a table's store with its source topic. */
-function storesWith({ parts }: Definition, topic: string): Node[] {
+export function storesWith({ parts }: Definition, topic: string): Node[] {
   return parts.flatMap(({ sources, stores }) => {
     const first = sources[0]!.source!.topic.name
     return stores.filter(({ store }) => topic === (store!.isCopy ? store!.changelog : first))
@@ -194,35 +129,41 @@ async function backfillOf(
 
 /** Restores a table as of its committed offset, from its changelog or else from its topic. */
 async function loadTable(access: StoreAccess, app: Definition, store: Store, position: Position) {
-  const { topic, partition, offset, loggedAs } = position
+  const { partition, offset } = position
   const changelog = access.backupOf(store)
   const source = topicSourceOf(store, access.waiter)
   if (changelog === undefined) return { committed: await access.open(source, partition, offset) }
   const backup = { name: store.name, changelog }
   if (offset === 0) return loadUnreadTable(access, source, backup, partition)
-  // Every release keeps the changelog of a table whose topic is not compacted up to date.
-  const isCurrent =
-    loggedAs === store.name ||
-    (loggedAs === undefined &&
-      !access.isCompacted(topic) &&
-      !(await access.isEmpty(backup, partition)))
-  const isWhole = position.hasWholeRows === true || !isRowCodec(store.value)
-  if (isCurrent && isWhole) return { committed: await access.open(backup, partition) }
+  if (await hasCurrentChangelog(access, store, position))
+    return { committed: await access.open(backup, partition) }
   const rows = new Map<string, StoredValue | null>()
-  const onGap = () => isCurrent || warnOfLostRows(access, app, store, position)
+  const onGap = () => warnOfLostRows(access, app, store, position)
   const copy = await access.open({ ...source, onGap }, partition, offset)
   for await (const [key, kept] of copy.entries()) rows.set(key, kept)
   await copy.close()
   const committed = await access.open(backup, partition)
-  const changes = isCurrent ? await wholeRowsOf(access, app, store, committed, rows) : rows
-  if (!isCurrent) {
-    for await (const [key] of committed.entries()) if (!rows.has(key)) rows.set(key, null)
-  }
-  committed.write(changes, 0)
-  const seed = Array.from(changes, ([storeKey, kept]) => {
+  for await (const [key] of committed.entries()) if (!rows.has(key)) rows.set(key, null)
+  committed.write(rows, 0)
+  const seed = Array.from(rows, ([storeKey, kept]) => {
     return { storeKey, kept, timestampMs: kept?.timestampMs ?? 0 }
   })
   return { committed, seed }
+}
+
+/**
+ * Whether a table's changelog has its rows as of a position. An offset that a tool has set does not
+ * tell, but the changelog of a table whose topic is not compacted is always kept up to date.
+ */
+export async function hasCurrentChangelog(
+  access: StoreAccess,
+  store: Store,
+  { topic, partition, offset, loggedAs }: Position,
+): Promise<boolean> {
+  if (offset === 0) return false
+  if (loggedAs !== undefined) return loggedAs === store.name
+  const backup = { name: store.name, changelog: access.backupOf(store)! }
+  return !access.isCompacted(topic) && !(await access.isEmpty(backup, partition))
 }
 
 /**
@@ -247,70 +188,8 @@ async function loadUnreadTable(
 }
 
 /**
- * Version 0.2 stored only what its codec had decoded. Returns the rows of the topic that replace
- * such rows. The operators that follow the table keep what they have received.
- */
-async function wholeRowsOf(
-  access: StoreAccess,
-  app: Definition,
-  store: Store,
-  committed: CommittedStore,
-  inTopic: ReadonlyMap<string, StoredValue | null>,
-): Promise<Map<string, StoredValue>> {
-  const nodes = app.parts.flatMap((part) => part.nodes)
-  const { time } = nodes.find((node) => node.store === store)!.source!
-  const whole = new Map<string, StoredValue>()
-  for await (const [key, { value, timestampMs }] of committed.entries()) {
-    const row = inTopic.get(key)
-    if (!row || row.value === value || row.value.length > (access.rowBytesMax ?? Infinity)) continue
-    const isSame = () => isSameRow(store, time, key, { value, timestampMs }, row)
-    if (!(await access.waiter.run(isSame))) continue
-    whole.set(key, { value: row.value, timestampMs })
-  }
-  const followers = nodes.filter(({ follows, inputs }) => {
-    return follows !== undefined && inputs.some((edge) => edge.node.store === store)
-  })
-  for (const { follows } of whole.size === 0 ? [] : followers) {
-    access.log(
-      `${follows!.name} has the rows of ${store.name} without the fields that their schema ` +
-        'lacked; give both new names when the program needs those fields',
-      { event: 'streams.state_reused', operator: follows!.name },
-    )
-  }
-  // These operators refer to each row by a hash of its stored bytes.
-  return followers.some(({ kind }) => kind === 'subscribe' || kind === 'groupBy')
-    ? new Map()
-    : whole
-}
-
-/** Whether a stored row came from a record, which may instead have been dead-lettered. */
-function isSameRow(
-  store: Store,
-  time: Source['time'],
-  key: string,
-  stored: StoredValue,
-  record: StoredValue,
-): boolean {
-  try {
-    const row = store.value.decode(bytesOf(record.value))
-    const info = { timestampMs: record.timestampMs, headers: [] }
-    const timeMs = time?.(row, store.key.decode(bytesOf(key)), info) ?? record.timestampMs
-    if (Math.floor(timeMs) !== stored.timestampMs) return false
-    if (store.value.name !== 'json') return true
-    // Objects can lack fields, and a schema can have added defaults.
-    const [kept, written] = [stored, record].map(({ value }) => JSON.parse(value))
-    return Object.entries(kept).every(([name, one]) => {
-      return typeof one === 'object' || (written[name] ?? one) === one
-    })
-  } catch (error) {
-    if (notReadyIn(error) !== undefined) throw error
-    return false
-  }
-}
-
-/**
- * Version 0.1 kept no changelog for a compacted table. Without its local state, the rows that other
- * operators have last seen can be lost, and an operator then cannot retract them.
+ * A table that is restored from its compacted topic can lack the rows that other operators have
+ * last seen, and an operator then cannot retract them.
  */
 function warnOfLostRows(access: StoreAccess, app: Definition, store: Store, position: Position) {
   const { topic, partition } = position

@@ -443,7 +443,10 @@ function folderCycles(files: readonly SourceFile[], root: string): string[] {
       const from = file.path.split('/')
       const to = posix.join(posix.dirname(file.path), name).split('/')
       const depth = from.findIndex((part, at) => part !== to[at]) + 1
-      const [entry, target] = [from.slice(0, depth).join('/'), to.slice(0, depth).join('/')]
+      // Migrations concern every layer, so each of their files counts separately.
+      const nodeOf = (parts: string[]) =>
+        parts.slice(0, parts.includes('migrations') ? undefined : depth).join('/')
+      const [entry, target] = [nodeOf(from), nodeOf(to)]
       targets.set(entry, [...new Set([...(targets.get(entry) ?? []), target])])
     }
   }

@@ -6,6 +6,7 @@ import type { LogFields } from '../../../libraries/client/observe/log.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import type { Definition } from '../../../libraries/streams/graph/definition.ts'
 import { Run } from '../../../libraries/streams/run.ts'
+import type { RunOptions } from '../../../libraries/streams/run-context.ts'
 import { Operated } from '../../sim/scenarios/operated-cluster.ts'
 import { SlowProduce } from './slow-produce.ts'
 
@@ -36,6 +37,7 @@ export class Site {
   sortBytes: number | undefined
   /** Whether they drain their repartition topics and close. */
   isDraining = false
+  guarantee: RunOptions['guarantee'] = 'exactly-once'
   readonly #producer: Producer
 
   private constructor(all: Operated) {
@@ -99,7 +101,12 @@ export class Site {
   }
 
   /** Starts an instance on the named machine, and waits for its assignment. */
-  async start(name: string, build: (client: Cluster) => Definition, commitEveryMs = 100) {
+  start(name: string, build: (client: Cluster) => Definition, commitEveryMs = 100): Promise<Run> {
+    return this.all.ask(this.launch(name, build, commitEveryMs))
+  }
+
+  /** Like `start`, but leaves it to the caller to advance the time. */
+  async launch(name: string, build: (client: Cluster) => Definition, commitEveryMs = 100) {
     const { clock, disk, kv, random, ...world } = this.all.cluster.clientWorld(name)
     const network = new SlowProduce(world.network, clock, this.produceDelayMs)
     const { bootstrap } = this.all.cluster
@@ -108,7 +115,7 @@ export class Site {
       { bootstrap, clientId: name, timeoutMs: 15_000 },
     )
     const run = new Run(cluster, build(cluster), {
-      guarantee: 'exactly-once',
+      guarantee: this.guarantee,
       commitEveryMs,
       isDraining: this.isDraining,
       sessionTimeoutMs: 3000,
@@ -120,7 +127,7 @@ export class Site {
     })
     this.running.set(name, run)
     run.finished.catch((error: unknown) => this.lines.push(`${name} ended: ${String(error)}`))
-    await this.all.ask(run.start())
+    await run.start()
     return run
   }
 

@@ -214,7 +214,6 @@ export class Bench {
         backupOf,
       },
       isEager: false,
-      groupReports: () => 'all',
       commitEveryMs: 0,
       log: () => {},
       onFinished: () => {},

@@ -67,7 +67,7 @@ export class Stage {
   readonly #now = Date.now
   #isStopped = false
 
-  /** Retention, the expiry of offsets and the age of local state would otherwise depend on today. */
+  /** Retention, the expiry of offsets and the age of local state all depend on the date. */
   private constructor(nowMs: number) {
     const now = this.#now
     const shiftMs = nowMs - now()

@@ -41,7 +41,7 @@ interface Item {
 
 export interface Input {
   readonly topic: string
-  /** The key as it is written. Those of `visits` and `stock` are JSON, with a producer's spacing. */
+  /** The key as it is written. Those of `visits` and `stock` are JSON with spaces. */
   readonly key: string
   readonly value: unknown
   readonly timestampMs: number
@@ -109,7 +109,7 @@ export function appOf(library: Library, { isBasic, ignoresCity, isBlocked }: Var
 
     write('sliding', events.window(sliding(GAP_MS, { grace })).count('sliding').final())
     const replies = t.stream(numbers('replies'))
-    write(
+    write<string, string>(
       'join',
       events.join('join', replies, { after: JOIN_MS, grace }, (a, b) => `${a} ${b}`),
     )

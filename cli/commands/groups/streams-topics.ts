@@ -66,7 +66,7 @@ export async function provenTopics(cluster: Cluster, app: string, groups: readon
   const offsets = await groupOffsets(remoteRequests(cluster), { name: app, isShare: false })
   const inputs = offsets.map(({ topic }) => topic)
   // Another application may have taken the name of a topic that is no longer in use. The topics in
-  // use are not compared, because a restore gives them new IDs. Older libraries noted no IDs.
+  // use are not compared, because a restore gives them new IDs. A topic may have no noted ID.
   const isSame = (topic: string) =>
     visible
       .filter(({ name }) => name === topic)

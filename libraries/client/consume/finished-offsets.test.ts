@@ -1,5 +1,6 @@
 /** Hands a partition from owner to owner, and compares what they handle with a set of records. */
 import assert from 'node:assert/strict'
+import { deflateRawSync } from 'node:zlib'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { SEED, shortOrLong } from '../../../base/testing/test-run.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
@@ -126,6 +127,19 @@ describe('libraries/client/consume/finished-offsets', () => {
       reader.learn([{ topic: 't', partition: 0, offset: 7, epoch: -1, metadata }])
       assert.equal(reader.metadataOf('t'), writer.metadataOf('t'))
       assert.deepEqual(finishedIn(metadata, 'id', 7), finished)
+    }
+  })
+
+  it('reads a list that is not written as one integer', () => {
+    const json = JSON.stringify(['id', 7, 3, 1, 1])
+    for (const text of [json, `z${deflateRawSync(json).toString('base64')}`]) {
+      for (const first of ['', 'odradek.first.partitions=6']) {
+        const metadata = `${first} odradek.finished=${text}`.trim()
+        assert.deepEqual(finishedIn(metadata, 'id', 7), { ranges: [[8, 9]], epoch: 3 })
+        const reader = new FirstCounts()
+        reader.learn([{ topic: 't', partition: 0, offset: 7, epoch: -1, metadata }])
+        assert.equal(reader.metadataOf('t'), first)
+      }
     }
   })
 

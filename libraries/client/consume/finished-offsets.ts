@@ -18,11 +18,12 @@ export interface FinishedOffsets {
 const METADATA_BYTES_MAX = 4096
 const PREFIX = 'odradek.finished='
 /**
- * Separates the list from the metadata of `FirstCounts`. It is a fraction so small that the whole
- * still parses as the same number.
+ * The previous release parses all that follows the prefix of `FirstCounts` as one number, and can
+ * skip an added partition if that fails. A fraction this small leaves the number unchanged.
  */
 const FRACTION = `.${'0'.repeat(20)}`
-const LIST = /^odradek\.(?:finished=|.*\.0{20})(\d+)$/
+/** The reader also accepts the prefix after a space, in place of the fraction. */
+const LIST = /^(?:(?:\S+ )?odradek\.finished=|odradek\.\S*?\.0{20})(\S+)$/
 
 /** Extends the metadata of `FirstCounts`. Returns undefined if the list does not fit. */
 export function withFinished(

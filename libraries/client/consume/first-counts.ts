@@ -18,7 +18,9 @@ export class FirstCounts {
 
   learn(committed: readonly CommittedPosition[]): void {
     for (const { topic, metadata } of committed) {
-      const count = metadata?.startsWith(PREFIX) ? Number(metadata.slice(PREFIX.length)) : 0
+      const count = metadata?.startsWith(PREFIX)
+        ? Number.parseInt(metadata.slice(PREFIX.length), 10)
+        : 0
       if (Number.isInteger(count) && count > 0) this.note(topic, count)
     }
   }

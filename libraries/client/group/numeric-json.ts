@@ -1,6 +1,8 @@
 /**
- * Writes JSON as one decimal integer, for offset metadata in which earlier releases accept only
- * numbers. Long JSON is compressed, and then begins with the byte 1.
+ * JSON in the metadata of an offset. It is written as one decimal integer, which is the only form
+ * that the previous release reads. Long JSON is compressed, and then begins with the byte 1.
+ *
+ * The reader also accepts plain JSON, and `z` followed by compressed JSON in Base64.
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
 
@@ -14,15 +16,20 @@ export function digitsOf(json: string): string {
   return BigInt(`0x${bytes.toString('hex')}`).toString()
 }
 
-/** Returns undefined if another program wrote the digits. */
-export function jsonIn(digits: string | undefined): unknown {
-  if (digits === undefined) return undefined
+/** Returns undefined if another program wrote the text. */
+export function jsonIn(text: string | undefined): unknown {
+  if (text === undefined) return undefined
   try {
-    const hex = BigInt(digits).toString(16)
-    const bytes = Buffer.from(hex.length % 2 === 0 ? hex : `0${hex}`, 'hex')
-    const plain = bytes[0] === COMPRESSED ? inflateRawSync(bytes.subarray(1)) : bytes
-    return JSON.parse(plain.toString())
+    return JSON.parse(plainOf(text))
   } catch {
     return undefined
   }
+}
+
+function plainOf(text: string): string {
+  if (text.startsWith('z')) return inflateRawSync(Buffer.from(text.slice(1), 'base64')).toString()
+  if (!/^\d+$/.test(text)) return text
+  const hex = BigInt(text).toString(16)
+  const bytes = Buffer.from(hex.length % 2 === 0 ? hex : `0${hex}`, 'hex')
+  return (bytes[0] === COMPRESSED ? inflateRawSync(bytes.subarray(1)) : bytes).toString()
 }

@@ -140,7 +140,7 @@ export function querySourceOf(store: Store, waiter: SchemaWaiter): StoreSource {
 
 /** Describes a table's own topic as the changelog of its store. */
 export function topicSourceOf(store: Store, waiter: SchemaWaiter): StoreSource {
-  // Version 0.2 has left local state with the keys of the topic and with rows that it had decoded.
+  // The form is stored with the local state, and keeps files with keys as written from being used.
   const form = isExact(store.key) && !isRowCodec(store.value) ? '' : 'whole rows'
   return { ...sourceOf(store), form, rewrite: rewriterOf(store, waiter) }
 }

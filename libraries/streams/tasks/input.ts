@@ -211,7 +211,7 @@ export class Input implements TopicPartition {
 
   /** The records that other programs wrote before this time have all been fetched. */
   get #completeMs(): WallMs {
-    if (this.isOwn && this.buffer?.upstream.isComplete) return Number.POSITIVE_INFINITY
+    if (this.isOwn && this.buffer !== undefined) return Number.POSITIVE_INFINITY
     if (!this.fetches.isAtEnd(this.readTo) || this.isUndecided) return NEVER
     const { isTable, isStrict } = this.plan
     if (isStrict && this.#silentMs < this.#quietMsMax) return NEVER

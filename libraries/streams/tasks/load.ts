@@ -44,8 +44,8 @@ export async function loadStore(store: Store, committed: CommittedStore): Promis
 }
 
 /**
- * Reads the store's clock. Kafka Streams and earlier releases do not maintain one, so if they wrote
- * last, it is derived from the highest timestamp, which is in an entry of the newest window.
+ * Reads the store's clock. Kafka Streams does not maintain one, so if it is missing or outdated, it
+ * is derived from the highest timestamp, which is in an entry of the newest window.
  */
 async function loadClock(
   { kind, lagMs }: Store,

@@ -69,7 +69,7 @@ export class Waiting extends PendingStore {
   }
 
   add(stamp: Stamp, entry: Entry): void {
-    // The records that version 0.1 has repartitioned can have equal stamps.
+    // Repartitioned records that have no stamp header can have equal stamps.
     for (let at = stamp; !this.put(stampText(at), entry); ) at = after(at)
   }
 

@@ -332,7 +332,7 @@ describe('one rule of time', () => {
 })
 
 describe('two ways of one record', () => {
-  // Programs of version 0.1 can rely on either order, so neither can replace the other.
+  // Programs can rely on either order, so neither can replace the other.
   it('are taken in the order in which the program has attached them', async () => {
     const seenBy = (isCountFirst: boolean) => {
       const build = (t: Builder) => {

@@ -86,13 +86,7 @@ export class SortBuffer {
     const [{ processed, offset: toOffset }, last] = [this.#queue, this.#last]
     if (processed !== undefined) return processed
     if (this.#oldest === undefined || last === undefined) return undefined
-    // Version 0.1 ignores the tie, and reads this as all the records of the millisecond.
-    return { toOffset, last: this.isWithinMs ? last : { ...last, offset: toOffset } }
-  }
-
-  /** Whether only some of the records of a millisecond have been processed. */
-  get isWithinMs(): boolean {
-    return this.#last !== undefined && this.#runs.peek()?.moment.ms === this.#last.ms
+    return { toOffset, last }
   }
 
   /** The earliest stamp among the records that are held. */

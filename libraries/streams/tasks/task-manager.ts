@@ -6,7 +6,6 @@
 import type { Timer } from '../../../base/clock.ts'
 import { messageOf } from '../../../base/errors.ts'
 import { groupBy } from '../../../base/group-by.ts'
-import type { RecordHeader } from '../../../base/wire/batch/records.ts'
 import { BatchReader, type FetchedBatches } from '../../client/fetched-batches.ts'
 import { Activity } from '../../client/keep-alive/activity.ts'
 import type { NotReadyError } from '../../client/topics/codec.ts'
@@ -23,7 +22,6 @@ import { type Highest, higher, NO_TIME } from '../time/feed.ts'
 import { watermarkRecords } from '../time/reports.ts'
 import { Spill } from '../time/spill.ts'
 import type { ProgressMs, WallMs } from '../time/stamp.ts'
-import { withoutStamp } from '../time/stamp-headers.ts'
 import { type WallClock, wallClockOf } from '../time/wall-clock.ts'
 import { Drops } from './drops.ts'
 import { GlobalTables } from './global-tables.ts'
@@ -32,7 +30,7 @@ import { type KeyCheck, keyChecksOf } from './key-check.ts'
 import { type Plan, plansOf } from './plan.ts'
 import { Queries } from './queries.ts'
 import { type TakenStore, Task, type TaskDeps } from './task.ts'
-import { type GroupReports, notedReports, type TopicReport } from './task-time.ts'
+import { notedReports, type TopicReport } from './task-time.ts'
 import { logUnordered } from './unordered.ts'
 import { Warnings } from './warnings.ts'
 
@@ -48,7 +46,6 @@ export interface TasksDeps
   readonly wallClock?: WallClock
   /** Whether a crash can leave only the first records of a commit in a changelog. */
   readonly mayCommitInPart?: boolean
-  readonly groupReports: () => GroupReports
   /** How often a task waits for all its calls in order to commit. */
   readonly commitEveryMs: number
   /** Called when results may be ready to commit. If `isUrgent`, processing waits for the commit. */
@@ -384,14 +381,7 @@ export class Tasks {
   /** Appends the watermarks, which must follow the records that they cover. */
   #withWatermarks(outputs: Output[], made: readonly TopicReport[]): Output[] {
     const reports = groupBy(made, ({ topic }) => topic)
-    const { clock, topics, groupReports } = this.#deps
-    if (groupReports() === 'none') {
-      return outputs.map(({ topic, record }) => {
-        if (!reports.has(topic)) return { topic, record }
-        const headers = withoutStamp((record.headers ?? []) as readonly RecordHeader[])
-        return { topic, record: { ...record, headers } }
-      })
-    }
+    const { clock, topics } = this.#deps
     for (const [topic, own] of reports) {
       const tasks = own.map(({ report }) => report)
       const all = { atMs: Math.floor(clock.nowMs()), wantedMs: this.#wantedMs, tasks }

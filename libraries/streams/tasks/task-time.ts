@@ -18,14 +18,10 @@ import type { Input } from './input.ts'
 import { Lane, type Worker } from './lane.ts'
 import { type Plan, writerName, writerNamesOf } from './plan.ts'
 
-/** What the oldest member of the group writes to repartition topics. */
-export type GroupReports = 'none' | 'some' | 'all'
-
 export interface TimeDeps {
   readonly clock: Clock
   readonly wallClock: WallClock
   readonly topics: TopicFacts
-  readonly groupReports: () => GroupReports
   /** Returns the highest time that any partition of a topic is known to have reached. */
   readonly highestOf: (topic: string) => Highest
   /** Returns the latest time as of which some task waits for reports. */
@@ -38,9 +34,6 @@ export interface TopicReport {
   readonly report: Report
 }
 
-/** While only some tasks report, one that has been silent for this long is not waited for. */
-const SILENT_MS = 10_000
-
 export class TaskTime implements Listener {
   readonly lanes = new Map<number, Lane>()
   /** Later lanes come first, so that little has to be kept for them. */
@@ -48,7 +41,6 @@ export class TaskTime implements Listener {
   readonly #plan: Plan
   readonly #inputs: readonly Input[]
   readonly #deps: TimeDeps
-  readonly #openedMs: WallMs
   /** The lanes that write to topics of the application, each with its last report. */
   readonly #reported = new Map<Lane, Progress | undefined>()
   #reportedAt = { atMs: -1, wantedMs: -1 }
@@ -57,7 +49,6 @@ export class TaskTime implements Listener {
     this.#plan = plan
     this.#inputs = inputs
     this.#deps = deps
-    this.#openedMs = deps.wallClock.nowMs()
     const numbers = new Set(plan.part.nodes.map((node) => plan.stageOf(node).lane))
     let before: Lane | undefined
     for (const number of [...numbers].sort((a, b) => a - b)) {
@@ -101,12 +92,11 @@ export class TaskTime implements Listener {
 
   /** Follows added partitions, accounts for inputs without records, and makes a report due. */
   tick(): void {
-    const { topics, groupReports, wallClock } = this.#deps
-    const isPatient = groupReports() === 'some' && wallClock.nowMs() - this.#openedMs < SILENT_MS
+    const { topics } = this.#deps
     for (const input of this.#inputs) {
       if (input.buffer === undefined) continue
       const names = writerNamesOf(this.#plan, input.topic, (one) => topics.partitionCount(one))
-      input.buffer.upstream.expect(names, groupReports() === 'all' || isPatient, this)
+      input.buffer.upstream.expect(names, this)
       input.refresh()
     }
     const highest = this.highest()

@@ -12,6 +12,7 @@ import { CallQueue } from '../flow/calls/call-queue.ts'
 import type { RowChange } from '../flow/tables/table.ts'
 import type { Backfill, Forward, Keeper, LoadedStore, Node } from '../graph/graph.ts'
 import { partitionBy } from '../graph/partitioners.ts'
+import { migrationNotesOf } from '../migrations/notes.ts'
 import { isSamePosition, type Notes, type Output, type Position } from '../partition.ts'
 import { BadTime, failedRecord } from '../record-error.ts'
 import { changelogKey, uint32Text } from '../state/layout.ts'
@@ -39,8 +40,6 @@ const CALLS_SPAN_MS = 3_600_000
 const UNFINISHED_BYTES_MAX = 4 * 1024 * 1024
 /** Stores estimate their changes from samples, so the size of the input is a lower bound. */
 const STATE_BYTES_PER_INPUT_BYTE = 0.25
-/** The most records that a task processes to reach the end of a millisecond before it stops. */
-const LAST_RECORDS_MAX = 10_000
 /** Producers that write at the same time differ by less than this. */
 const LOGGED_BEHIND_MS = 1000
 
@@ -89,7 +88,6 @@ export class Task implements StepsOwner, Worker {
   readonly #deps: TaskDeps
   readonly #steps: Steps
   readonly #time: TaskTime
-  readonly #withOwnKeys: readonly string[]
   readonly #operators: Operators
   readonly #keepers: readonly Keeper[]
   /** For each input, the step of each of its source nodes. */
@@ -119,7 +117,6 @@ export class Task implements StepsOwner, Worker {
     deps: TaskDeps,
   ) {
     const { inputs, loaded } = parts
-    this.#withOwnKeys = [...loaded].flatMap(([name, { hasOwnKeys }]) => (hasOwnKeys ? [name] : []))
     const partition = inputs[0]!.partition
     this.plan = plan
     this.inputs = inputs
@@ -226,11 +223,6 @@ export class Task implements StepsOwner, Worker {
 
   /** Stops before the partitions are dropped. */
   finish(): void {
-    // Version 0.1 can take over a sort buffer only between two milliseconds.
-    const isWithinMs = ({ buffer }: Input) => buffer?.isWithinMs === true
-    for (let count = 0; count < LAST_RECORDS_MAX && this.inputs.some(isWithinMs); count++) {
-      if (this.state !== 'running' || !this.step()) break
-    }
     if (this.state !== 'running') return
     this.state = 'stopped'
     this.#isFinishing = true
@@ -452,17 +444,15 @@ export class Task implements StepsOwner, Worker {
 
   /** Returns what to commit with the offset of an input. */
   #notesOf(input: Input, { reports, loops }: Notes): Notes {
-    let notes: Notes = {}
+    let notes: Notes = migrationNotesOf(input.committed)
     const table = input.nodes[0]!.store
-    if (reports !== undefined && input === this.inputs[0]) notes = { reports }
+    if (reports !== undefined && input === this.inputs[0]) notes = { ...notes, reports }
     const keys = this.#deps.keyChecks.get(input.topic)?.notes
     if (keys !== undefined) notes = { ...notes, keys }
     if (loops !== undefined) notes = { ...notes, loops }
-    if (this.#withOwnKeys.length > 0) notes = { ...notes, withOwnKeys: this.#withOwnKeys }
     if (input.ahead !== undefined) notes = { ...notes, ahead: input.ahead }
     if (table !== undefined && this.#deps.topics.backupOf(table) !== undefined) {
       notes = { ...notes, loggedAs: table.name }
-      if (isRowCodec(table.value)) notes = { ...notes, hasWholeRows: true }
     }
     for (const one of this.#samples.values()) {
       if (one.input !== input) continue

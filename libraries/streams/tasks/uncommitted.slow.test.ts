@@ -36,7 +36,6 @@ class Bench {
       },
       isEager: false,
       isClockStopped: () => true,
-      groupReports: () => 'all',
       commitEveryMs: HOUR_MS,
       log: () => {},
       onFinished: () => {},

@@ -313,7 +313,6 @@ export class Driver<R = unknown> {
         backupOf: (store) => this.#backupOf(store),
       },
       isEager: this.#options.everyUpdate ?? false,
-      groupReports: () => 'all',
       quietMs: 0,
       isClockStopped: () => !this.#hasAdvanced,
       commitEveryMs: 0,

@@ -4,6 +4,7 @@
  */
 import type { BatchReader } from '../../client/fetched-batches.ts'
 import type { ProducerRecord } from '../../client/producer-record.ts'
+import { wholeReport } from '../migrations/old-records.ts'
 import { END, type EventMs, type ProgressMs, type Stamp, type WallMs } from './stamp.ts'
 
 export interface Progress {
@@ -34,17 +35,17 @@ export interface Reports {
   readonly tasks: readonly Report[]
 }
 
-/** Version 0.1 writes the first three or five fields. Ties are in Base64, and null is `END`. */
+/** Ties are in Base64, and null is `END`. */
 type Encoded = readonly [
   writer: string,
   eventMs: EventMs,
   quietMs: number | null,
-  doneMs?: ProgressMs,
-  isCaughtUp?: boolean,
-  timeMs?: ProgressMs,
-  doneTie?: string,
-  asOfMs?: WallMs,
-  next?: readonly [ProgressMs, string] | null,
+  doneMs: ProgressMs,
+  isCaughtUp: boolean,
+  timeMs: ProgressMs,
+  doneTie: string,
+  asOfMs: WallMs,
+  next: readonly [ProgressMs, string] | null,
 ]
 
 export function encodeReports({ atMs, wantedMs, tasks }: Reports): string {
@@ -62,20 +63,19 @@ export function encodeReports({ atMs, wantedMs, tasks }: Reports): string {
 }
 
 export function decodeReports(text: string): Reports {
-  const found = JSON.parse(text) as { atMs: WallMs; wantedMs?: WallMs; tasks: Encoded[] }
+  const found = JSON.parse(text) as { atMs: WallMs; wantedMs?: WallMs; tasks: unknown[][] }
   const { atMs, wantedMs = -1 } = found
   const tasks = found.tasks.map((fields): Report => {
-    const [writer, eventMs, quietMs, doneMs, isCaughtUp = true, timeMs, tie = '', asOfMs, next] =
-      fields
-    const done = { ms: doneMs ?? Number(eventMs), tie: atob(tie) }
+    const whole = wholeReport(fields, atMs) as Encoded
+    const [writer, eventMs, quietMs, doneMs, , timeMs, tie, asOfMs, next] = whole
     return {
       writer,
       eventMs,
-      timeMs: timeMs ?? Number(eventMs),
+      timeMs,
       quietMs: quietMs ?? undefined,
-      done,
-      next: isCaughtUp ? END : next ? { ms: next[0], tie: atob(next[1]) } : done,
-      asOfMs: asOfMs ?? atMs,
+      done: { ms: doneMs, tie: atob(tie) },
+      next: next === null ? END : { ms: next[0], tie: atob(next[1]) },
+      asOfMs,
     }
   })
   return { atMs, wantedMs, tasks }

@@ -2,13 +2,14 @@
  * The headers in which a record carries its stamp through a topic that its application reads again.
  *
  * In a repartition topic, the value of `odradek.order` is `# seenMs(8) ms(8) tie`. If `ms` is not
- * the record's timestamp, a second header has it in decimal, which is all that version 0.1 reads.
+ * the record's timestamp, a second header has it in decimal, which this reader does not need.
  * In any other topic, `odradek.loop` has `APP,TOPIC,LOOPS` in front of the same value.
  */
 
 import type { RecordHeader } from '../../../base/wire/batch/records.ts'
 import type { BatchReader } from '../../client/fetched-batches.ts'
 import type { ProducerRecord } from '../../client/producer-record.ts'
+import { unstampedMsOf } from '../migrations/old-records.ts'
 import { Moment, type WallMs } from './stamp.ts'
 
 const ORDER = 'odradek.order'
@@ -46,29 +47,30 @@ export function withStamp(record: ProducerRecord, moment: Moment): ProducerRecor
   const { timestampMs, headers: own = [] } = record
   const stamp = { key: ORDER, value: encoded('', moment) }
   const headers = own.length === 0 ? [stamp] : [...own, stamp]
+  // The previous release of the library ignores a stamp with another time, unless this confirms it.
   if (moment.ms !== timestampMs) {
     headers.push({ key: ORDER, value: Buffer.from(String(moment.ms)) })
   }
   return { ...record, headers }
 }
 
-/** Returns the stamp of a repartitioned record. Its tie is empty if version 0.1 wrote it. */
+/** Returns the stamp of a repartitioned record, which is in its last headers. */
 export function stampOf(reader: BatchReader, arrivedMs: WallMs): Moment {
   const { bytes, cursor, timestampMs } = reader
-  // Version 0.1 removes only the last header, so a stamp with another time was passed on by it.
   let stamp: Moment | undefined
-  let ms = timestampMs
+  let decimalMs: number | undefined
   cursor.firstHeader()
   for (let left = cursor.headerCount; left > 0; left--) {
     cursor.nextHeader()
     const { headerValueStart: at, headerValueLength: length } = cursor
-    ms = timestampMs
+    decimalMs = undefined
     if (!isOrder(bytes, cursor.headerKeyStart, cursor.headerKeyLength)) stamp = undefined
     else if (length > 0 && bytes[at] === MARK) stamp = decoded(bytes, at, at + length, arrivedMs)
-    else if (length > 0) ms = Number(bytes.toString('latin1', at, at + length))
-    if (Number.isNaN(ms)) ms = timestampMs
+    else if (length > 0) decimalMs = Number(bytes.toString('latin1', at, at + length))
+    if (Number.isNaN(decimalMs)) decimalMs = undefined
   }
-  return stamp?.ms === ms ? stamp : new Moment(ms, '', arrivedMs)
+  const unstampedMs = unstampedMsOf(stamp?.ms, decimalMs, timestampMs)
+  return unstampedMs === undefined ? stamp! : new Moment(unstampedMs, '', arrivedMs)
 }
 
 function isOrder(bytes: Buffer, at: number, length: number): boolean {

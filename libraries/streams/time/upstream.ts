@@ -26,15 +26,10 @@ import {
 
 /**
  * The last report of one writer. Invariant: `done` is not after `next`. Both can move back, because
- * a task that has a new owner reports from its committed position.
+ * a task that has a new owner reports from its committed position. A writer that has not reported
+ * yet holds all records back.
  */
 interface Writer {
-  /**
-   * - 'expected': the writer has not reported yet, and holds all records back.
-   * - 'optional': it has not reported, and its release may never do so. Records do not wait for it.
-   * - 'reporting': it has reported. This state is final, whereas the other two can alternate.
-   */
-  state: 'expected' | 'optional' | 'reporting'
   /** The writer's time, which follows that of the others while the writer has no input. */
   readonly feed: Feed
   /** The writer has sent all its records before this stamp. */
@@ -78,12 +73,6 @@ export class Upstream {
     return this.#listener !== undefined
   }
 
-  /** Whether records wait for every writer. */
-  get isComplete(): boolean {
-    for (const { state } of this.#writers.values()) if (state === 'optional') return false
-    return true
-  }
-
   /** The longest wait among the writers, or undefined if one of them has records. */
   get quietMs(): number | undefined {
     let longestMs = 0
@@ -94,16 +83,10 @@ export class Upstream {
     return longestMs
   }
 
-  /**
-   * Adds the tasks that write to the partition. Reports of any other task are ignored. Unless
-   * `mustReport`, records do not wait for a task that has not reported yet.
-   */
-  expect(names: readonly string[], mustReport: boolean, listener: Listener): void {
+  /** Adds the tasks that write to the partition. Reports of any other task are ignored. */
+  expect(names: readonly string[], listener: Listener): void {
     this.#listener = listener
-    for (const name of names) {
-      const writer = this.#writers.get(name) ?? this.#add(name)
-      if (writer.state !== 'reporting') writer.state = mustReport ? 'expected' : 'optional'
-    }
+    for (const name of names) if (!this.#writers.has(name)) this.#add(name)
     this.#update()
   }
 
@@ -117,7 +100,6 @@ export class Upstream {
       writer.done = done
       writer.next = later(done, next)
       writer.asOfMs = asOfMs + Math.max(0, writtenAfterMs - atMs - REPORT_AGE_MS_MAX)
-      writer.state = 'reporting'
       if (quietMs === undefined || timeMs > writer.feed.ownMs) writer.feed.onActive(timeMs)
       if (quietMs !== undefined) quiet.push([writer.feed, quietMs])
       this.highestMs = Math.max(this.highestMs, timeMs)
@@ -131,27 +113,24 @@ export class Upstream {
   /** Returns the earliest stamp that the input which existed at `seenMs` can still cause. */
   bound(seenMs: WallMs): Stamp {
     let bound = END
-    for (const { done, next, asOfMs, state } of this.#writers.values()) {
-      if (state !== 'optional') bound = earlier(bound, asOfMs >= seenMs ? next : done)
+    for (const { done, next, asOfMs } of this.#writers.values()) {
+      bound = earlier(bound, asOfMs >= seenMs ? next : done)
     }
     return bound
   }
 
-  #add(name: string): Writer {
-    const feed = new Feed(this.timeMs)
-    const writer: Writer = { state: 'expected', feed, done: START, next: START, asOfMs: -1 }
-    this.#writers.set(name, writer)
-    return writer
+  #add(name: string): void {
+    this.#writers.set(name, { feed: new Feed(this.timeMs), done: START, next: START, asOfMs: -1 })
   }
 
   #update(): void {
     const beforeMs = this.timeMs
     this.version++
     this.timeMs = this.asOfMs = Number.POSITIVE_INFINITY
-    for (const { feed, done, next, asOfMs, state } of this.#writers.values()) {
+    for (const { feed, done, next, asOfMs } of this.#writers.values()) {
       assert(!isBefore(next, done), 'the next record of a writer follows those that it has sent')
       this.timeMs = Math.min(this.timeMs, feed.timeMs)
-      if (state !== 'optional') this.asOfMs = Math.min(this.asOfMs, asOfMs)
+      this.asOfMs = Math.min(this.asOfMs, asOfMs)
     }
     assert(this.timeMs >= beforeMs, 'the time of a sorted partition never goes back')
   }

@@ -26,7 +26,6 @@ class Bench {
           backupOf: () => undefined,
         },
         isEager: false,
-        groupReports: () => 'all',
         commitEveryMs: 100,
         log: (line, { event }) => this.lines.push(`${event} ${line}`),
         onFinished: (isUrgent) => {

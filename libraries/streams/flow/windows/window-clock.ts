@@ -23,7 +23,7 @@ import { closedBeforeMs, closesAtMs } from './windows.ts'
  */
 export const RESULTS_PER_STEP = 1000
 
-/** Returns undefined for the entry of an earlier release, which has only a timestamp. */
+/** Returns undefined if the entry is missing or has only a timestamp. */
 export function decodeClock(kept: StoredValue | undefined): ClockState | undefined {
   if (kept === undefined || kept.value === '') return undefined
   const state = JSON.parse(kept.value) as ClockState

@@ -1,0 +1,52 @@
+/**
+ * Step 2: moves the rows in the changelog of a table to the keys in the codec's own encoding.
+ * Release 0.2.0 filled a new changelog with the keys of the table's topic as they were written, so
+ * that no lookup or update found those rows.
+ */
+import { bytesOf } from '../../../base/byte-text.ts'
+import type { CommittedStore } from '../state/committed-store.ts'
+import type { Store } from '../stores/store.ts'
+import { hasCurrentChangelog } from '../task-stores.ts'
+import { canHaveSpellings, isTaken, spellingsIn } from './spellings.ts'
+import type { Migration, Step } from './step.ts'
+
+export const tableKeys: Step = {
+  subject: 'keys',
+  appliesTo: (store, access) =>
+    store.isCopy && access.backupOf(store) !== undefined && canHaveSpellings(store),
+  async run(migration, tables) {
+    const { access, position } = migration
+    const { partition } = position
+    for (const table of tables) {
+      if (!(await hasCurrentChangelog(access, table, position))) continue
+      const key = await moveRows(migration, table)
+      if (key === undefined) continue
+      access.log(
+        `table ${table.name} has stored key ${key} in partition ${partition} in a producer's ` +
+          'encoding, which no lookup or update finds; give the table a new name, so that it is ' +
+          'read again',
+        { event: 'streams.key_duplicated', store: table.name, partition, key },
+      )
+    }
+    return {}
+  },
+}
+
+/**
+ * Moves the rows that the topic still has. Any other row may have been updated or deleted under its
+ * own key since, and must not return. Returns the key of such a row, if there is one.
+ */
+async function moveRows(migration: Migration, table: Store): Promise<string | undefined> {
+  const changelog = migration.access.backupOf(table)!
+  const rows = await migration.open({ name: table.name, changelog })
+  let inTopic: CommittedStore | undefined
+  let left: string | undefined
+  for await (const { stored, own } of spellingsIn(migration, table, rows)) {
+    inTopic ??= await migration.readTopic(table)
+    const isLatest = inTopic.get(own)?.value === rows.get(stored)!.value
+    if (isLatest && !isTaken(rows, stored, own)) migration.move(rows, stored, own)
+    else left ??= bytesOf(stored).toString()
+    await migration.commitIfFull()
+  }
+  return left
+}

@@ -1,0 +1,24 @@
+/** The fields that the migration stage keeps in the metadata of a partition's committed offset. */
+
+export interface MigrationNotes {
+  /**
+   * For each step, a checksum of the names of the stores that it has finished. A store that returns
+   * to the program changes the checksum, and is therefore migrated too. Release 0.7.0 removes this
+   * note when it commits.
+   */
+  readonly migrated?: readonly number[] | undefined
+  /** The handlers that have separate state for equal keys, which step 1 cannot merge. */
+  readonly withEqualKeys?: readonly string[] | undefined
+  /** Set once step 3 has run. Without it, release 0.7.0 reads the table's topic again. */
+  readonly hasWholeRows?: true | undefined
+}
+
+/** Returns the notes that every later commit of a partition must repeat. */
+export function migrationNotesOf(notes: MigrationNotes): MigrationNotes {
+  const { migrated, withEqualKeys, hasWholeRows } = notes
+  return {
+    ...(migrated && { migrated }),
+    ...(withEqualKeys && { withEqualKeys }),
+    ...(hasWholeRows && { hasWholeRows }),
+  }
+}
