@@ -14,6 +14,7 @@ import {
   tumbling,
   type Windowed,
 } from '../../../libraries/streams/app.ts'
+import { LOOP } from './reference-operators.ts'
 
 type Numbers = Stream<string, number>
 
@@ -109,7 +110,7 @@ function reminders(
       state: json<number>(),
       emits: json<number>(),
       ...(n % 3 === 0 && { ttl: 9 }),
-      ...(isSent && { loop: loop.name }),
+      ...(isSent && { [LOOP]: loop.name }),
       ...(isSent && mustDeclare && { sendsTo: [loop] }),
       onTimer: (context) =>
         later(() => {

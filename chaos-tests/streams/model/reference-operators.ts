@@ -16,9 +16,11 @@ interface Row {
   readonly timestampMs: number
 }
 
+/** Names the topic to which a handler sends. The library would reject another string key. */
+export const LOOP = Symbol('loop')
+
 interface Handler {
-  /** The topic to which the handler sends. */
-  readonly loop?: string
+  readonly [LOOP]?: string
   readonly ttl?: number
   readonly onTimer?: (context: never) => unknown
 }
@@ -220,7 +222,7 @@ export class Stream extends Vertex {
     return pairs.map(([a, b]: never[], key) => join(a!, b!, key))
   }
 
-  each(name: string, { ttl = Infinity, onTimer, loop }: Handler, run: Combine): Stream {
+  each(name: string, { ttl = Infinity, onTimer, [LOOP]: loop }: Handler, run: Combine): Stream {
     const { flow } = this
     const own = new Vertex(flow, [{ from: this }])
     const emitted = new Stream(flow, [{ from: own, through: 'call' }])
