@@ -2,6 +2,7 @@
  * An object store in a mounted directory. It does not use `Disk`, which opens and writes files
  * synchronously, so a hung mount stalls only this store and at most two threads of the pool.
  */
+
 import { randomUUID } from 'node:crypto'
 import { constants } from 'node:fs'
 import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises'
@@ -15,6 +16,7 @@ import {
   ObjectStoreError,
 } from '../object-store.ts'
 import { alignedBuffer } from './direct-io.ts'
+import { DIRECTORY_MODE, FILE_MODE, makePrivate } from './private-directory.ts'
 
 const THREADS_MAX = 2
 const TIMEOUT_MS = 30_000
@@ -51,6 +53,7 @@ export class DirectoryStore implements ObjectStore {
   /** Aligned buffers that no running operation uses. */
   readonly #buffers: Uint8Array[] = []
   #running = 0
+  #isPrivate = false
 
   constructor(root: string) {
     this.#root = resolve(root)
@@ -64,7 +67,7 @@ export class DirectoryStore implements ObjectStore {
       // A temporary file that a crash leaves behind is listed, so that a sweep deletes it.
       const temporary = `${path}.${randomUUID()}.tmp`
       try {
-        const file = await open(temporary, 'wx')
+        const file = await open(temporary, 'wx', FILE_MODE)
         try {
           await file.writeFile(bytes)
           await file.sync()
@@ -180,10 +183,17 @@ export class DirectoryStore implements ObjectStore {
     })
   }
 
+  /** Called after an operation has succeeded, and so has shown that the root is mounted. */
+  async #closeRoot(): Promise<void> {
+    if (this.#isPrivate) return
+    this.#isPrivate = true
+    await makePrivate(this.#root)
+  }
+
   async #makeDirectory(path: string): Promise<void> {
     if (path === this.#root) return this.#checkRoot()
     try {
-      await mkdir(path)
+      await mkdir(path, DIRECTORY_MODE)
     } catch (error) {
       if (codeOf(error) === 'EEXIST') return
       if (codeOf(error) !== 'ENOENT') throw error
@@ -239,7 +249,7 @@ export class DirectoryStore implements ObjectStore {
         this.#running++
         isRunning = true
         void operation(() => this.#unfinished.has(fail))
-          .then(done, onError)
+          .then((result) => this.#closeRoot().then(() => done(result)), onError)
           .finally(() => {
             end()
             hung.delete(entry)

@@ -20,6 +20,7 @@ import { BoundedQueue } from '../queue.ts'
 import { alignedBuffer, DIRECT_BLOCK_BYTES } from './direct-io.ts'
 import { spaceOf } from './disk-space.ts'
 import { lockFile } from './lock.ts'
+import { DIRECTORY_MODE, FILE_MODE, makePrivate } from './private-directory.ts'
 
 const IN_FLIGHT_MAX = 64
 const ENTRIES_PER_TURN = 512
@@ -193,7 +194,7 @@ export class RealDisk implements Disk {
 
   open(path: string, mode: 'read' | 'write' | 'new'): DiskFile {
     return attempt(path, 'open', () => {
-      const fd = fs.openSync(path, FLAGS[mode], 0o644)
+      const fd = fs.openSync(path, FLAGS[mode], FILE_MODE)
       if (mode === 'new') return new RealFile(this.#pool, path, fd, 0)
       const stat = fs.fstatSync(fd)
       if (stat.isFile()) return new RealFile(this.#pool, path, fd, stat.size)
@@ -298,6 +299,8 @@ export class RealDisk implements Disk {
   lock(path: string): DiskLock | undefined {
     const lock = attempt(path, 'lock', () => lockFile(path))
     if (lock === undefined) return undefined
+    // A process locks each directory in which it keeps data.
+    void makePrivate(dirname(path))
     return { release: () => attempt(path, 'unlock', () => lock.release()) }
   }
 
@@ -351,7 +354,7 @@ export class RealDisk implements Disk {
   async replaceFile(path: string, content: Uint8Array): Promise<void> {
     const temporary = `${path}.tmp`
     const flags = fs.constants.O_RDWR | fs.constants.O_CREAT | fs.constants.O_TRUNC
-    const fd = attempt(temporary, 'open', () => fs.openSync(temporary, flags, 0o644))
+    const fd = attempt(temporary, 'open', () => fs.openSync(temporary, flags, FILE_MODE))
     const file = new RealFile(this.#pool, temporary, fd, 0)
     try {
       file.write(content, 0, content.length, 0)
@@ -399,7 +402,7 @@ export function withRetries(platform: NodeJS.Platform, run: () => void): void {
  */
 function makePath(path: string): void {
   try {
-    fs.mkdirSync(path)
+    fs.mkdirSync(path, DIRECTORY_MODE)
   } catch (error) {
     const code = isErrno(error) ? error.code : undefined
     if (code === 'EEXIST') {

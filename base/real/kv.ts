@@ -3,6 +3,7 @@
  * reliably detect corruption (one flipped bit in its log has lost keys), so each value is prefixed
  * with a CRC-32C of the key and the value.
  */
+
 import { mkdir, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
@@ -19,6 +20,7 @@ import {
 import type { Kv, KvRange, KvStores, KvWrite } from '../kv.ts'
 import { corruptionIn } from './level-files.ts'
 import { ownRequire, requireFrom } from './modules.ts'
+import { DIRECTORY_MODE } from './private-directory.ts'
 
 const CRC_BYTES = 4
 /** The number of keys processed per event loop turn. */
@@ -174,7 +176,7 @@ export const realKvStores: KvStores = {
   async open(directory, { isChecked = false } = {}) {
     const { Level } = loadLevel(directory)
     try {
-      await mkdir(directory, { recursive: true })
+      await mkdir(directory, { recursive: true, mode: DIRECTORY_MODE })
       const damage = isChecked ? await corruptionIn(directory) : undefined
       if (damage !== undefined) throw new CorruptionError(directory, damage)
       // Construct the store only after the check, because the constructor starts opening it.

@@ -24,6 +24,9 @@ import { nodeAt, ownerOfDirectory } from '../server/resource-holder.ts'
 import { cutsFileOf, splitFlags } from '../server/settings-file.ts'
 import { type DevSecurity, secureSettings, writeSecret } from './dev-security.ts'
 
+/** Names only our own files, because `--data` may name a folder that has others. */
+const GIT_IGNORE = '/.gitignore\n/[0-9]*/\n/node-*.properties\n/node-*.cuts\n/security/\n/store/\n'
+
 export interface DevPlan {
   readonly id: number
   readonly directory: string
@@ -180,11 +183,11 @@ export class DevNode {
     this.plan = plan
     this.file = join(root, `node-${plan.id}.properties`)
     mkdirSync(root, { recursive: true })
+    if (!existsSync(join(root, '.gitignore'))) writeFileSync(join(root, '.gitignore'), GIT_IGNORE)
     const shared = splitFlags(settings)
     this.url = `${shared['http.tls'] === 'node' ? 'https' : 'http'}://${HOST}:${plan.httpPort}`
     const text = fileOf(plan, all, shared)
-    if (plan.security === undefined) writeFileSync(this.file, text)
-    else writeSecret(this.file, text)
+    writeSecret(this.file, text)
     rmSync(cutsFileOf(this.file), { force: true }) // Left over from the previous run.
     const level = process.env['ODRADEK_LOG_LEVEL'] ?? 'warn'
     const flags = settings.flatMap((text) => ['--set', text])

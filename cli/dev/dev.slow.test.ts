@@ -74,6 +74,7 @@ describe('cli/dev/dev', () => {
     shell = spawn(process.execPath, args(port), { stdio: ['ignore', 'pipe', 'ignore'] })
     nodes = await nodesOf(shell)
     const file = join(data, 'node-1.properties')
+    assert.match(readFileSync(join(data, '.gitignore'), 'utf8'), /^\/node-\*\.properties$/m)
     const before = readFileSync(file, 'utf8')
     const other = spawnSync(process.execPath, args(port + 1000), { encoding: 'utf8', env: {} })
     assert.match(other.stderr, /^odradek: the cluster in \S+ is already running/)
