@@ -35,6 +35,10 @@ export function asTrustAnchors(authorities: string): string {
   })
 }
 
+export function certificatesIn(text: string): X509Certificate[] {
+  return (normalizePem(text).match(CERTIFICATE) ?? []).flatMap((pem) => parse(pem) ?? [])
+}
+
 export function pemOf(label: string, der: Buffer): string {
   return block(label, der.toString('base64')).trimStart()
 }

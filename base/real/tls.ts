@@ -7,6 +7,7 @@ import { hostPort } from '../address.ts'
 import { messageOf, ServerIdentityError } from '../errors.ts'
 import type { CertificateDemand, ListenOptions } from '../network.ts'
 import { asTrustAnchors } from '../pem.ts'
+import { CertifiedClients } from './certified-clients.ts'
 import type { OnBytes } from './receive.ts'
 import type { TlsTrust } from './tls-trust.ts'
 
@@ -64,6 +65,9 @@ export class TlsListeners {
   /** The handshakes in progress by remote address, oldest first. */
   readonly #handshakes = new Map<string, Set<Pending>>()
   #handshakeCount = 0
+  readonly #clients = new CertifiedClients((socket, reason) =>
+    this.#options.onRefused(remoteOf(socket), reason),
+  )
 
   constructor(options: TlsOptions) {
     this.#options = options
@@ -73,6 +77,8 @@ export class TlsListeners {
   /** Replaces the certificate. Throws, and keeps the old one, if the new one is unusable. */
   renew(certificate: TlsCertificate): void {
     tls.createSecureContext(this.#contextOf(certificate))
+    const { authorities = '' } = certificate
+    if (authorities !== this.#certificate.authorities) this.#clients.trustOnly(authorities)
     this.#certificate = certificate
     for (const server of this.#servers) server.setSecureContext(this.#contextOf(certificate))
   }
@@ -127,6 +133,7 @@ export class TlsListeners {
       // Only the first call returns the issuers too.
       const peer = socket.getPeerX509Certificate()
       const reason = asks === 'none' ? undefined : rejectionReason(socket, asks)
+      if (reason === undefined && peer !== undefined) this.#clients.add(socket, peer)
       if (reason === undefined) return accept(socket)
       const isExpired = String(socket.authorizationError) === 'CERT_HAS_EXPIRED'
       this.#options.onRefused(pending.remote, reason, isExpired ? peer : undefined)

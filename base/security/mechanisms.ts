@@ -36,6 +36,8 @@ export type Step =
       readonly endsAtMs?: number
       /** True if the client authenticated with a delegation token. */
       readonly isByToken?: boolean
+      /** Returns true once the credential has been deleted or replaced. */
+      readonly isRevoked?: () => boolean
     }
   /** `reason` is only logged. The client learns only that authentication failed. */
   | {

@@ -105,14 +105,20 @@ export class PlainExchange implements Exchange {
     const { checks } = this.#deps
     const known = this.#newest(user)?.credential
     if (known !== undefined) this.claimedUser = user
-    if (known !== undefined && checks.isKnown(known, password)) {
-      return { kind: 'done', answer: Buffer.alloc(0), user }
-    }
+    if (known !== undefined && checks.isKnown(known, password)) return this.#done(user)
     const isValid = await checks.runShared(`${user}\0${password}`, () =>
       this.#check(user, password),
     )
     if (isValid === undefined) return OVERLOADED
-    return isValid ? { kind: 'done', answer: Buffer.alloc(0), user } : WRONG
+    return isValid ? this.#done(user) : WRONG
+  }
+
+  #done(user: string): Step {
+    const keyNow = (): Buffer | undefined => this.#newest(user)?.credential.storedKey
+    const key = keyNow()
+    if (key === undefined) return WRONG
+    const isRevoked = (): boolean => keyNow()?.equals(key) !== true
+    return { kind: 'done', answer: Buffer.alloc(0), user, isRevoked }
   }
 
   /** Returns the credential that was set last, or the strongest if the order is unknown. */

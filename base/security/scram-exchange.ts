@@ -123,14 +123,15 @@ export class ScramExchange implements Exchange {
     if (!isValid || !offer.isKnown) return refused('unknown user or wrong password')
     const { user, token } = offer
     // A client can delay its final message until after its credential has been revoked.
-    const isRevoked =
+    const isRevoked = (): boolean =>
       token === undefined
         ? this.#deps.find(user)?.storedKey.equals(storedKey) !== true
         : token.isRevoked?.() === true
-    if (isRevoked) return refused('the credential was revoked during authentication')
+    if (isRevoked()) return refused('the credential was revoked during authentication')
     const answer = Buffer.from(`v=${hmac(hash, serverKey, signed).toString('base64')}`)
-    if (token === undefined) return { kind: 'done', answer, user }
-    return { kind: 'done', answer, user: token.owner, endsAtMs: token.endsAtMs, isByToken: true }
+    if (token === undefined) return { kind: 'done', answer, user, isRevoked }
+    const { owner, endsAtMs } = token
+    return { kind: 'done', answer, user: owner, endsAtMs, isByToken: true, isRevoked }
   }
 }
 

@@ -18,8 +18,8 @@ function authorityOf(name: string) {
   let serial = 0
   const common = () => ({ nowMs: realClock.nowMs(), days: 2, serial: Buffer.of(++serial) })
   const { certificate, key } = makeAuthority({ ...common(), name })
-  const sign = (names = LOCAL) => {
-    const made = makeCertificate({ ...common(), name: 'test', names }, { name, key })
+  const sign = (names = LOCAL, days = 2) => {
+    const made = makeCertificate({ ...common(), days, name: 'test', names }, { name, key })
     return { chain: made.certificate, key: made.key }
   }
   return { certificate, sign }
@@ -154,6 +154,41 @@ describe('security/tls', () => {
       else assert.match(refused.join(), /ssl\.client\.auth.*,.*ssl\.client\.auth/)
       await listener.close()
     }
+  })
+
+  it('disconnects a client when its certificate expires or its CA is removed', async () => {
+    const theirs = authorityOf('theirs')
+    const refused: string[] = []
+    const own = authority.sign()
+    const listeners = new TlsListeners({
+      certificate: { ...own, authorities: authority.certificate + theirs.certificate },
+      oldest: 'TLSv1.2',
+      newest: 'TLSv1.3',
+      onRefused: (_remote, reason) => refused.push(reason),
+    })
+    let accepted = 0
+    const listener = await new RealNetwork({ tls: listeners }).listen(
+      { host: '127.0.0.1', port: 0, isEncrypted: true, asksCertificate: 'required' },
+      () => {
+        accepted++
+        return silent
+      },
+    )
+    const target = { port: listener.port, host: '127.0.0.1', ca: authority.certificate }
+    const sockets = [authority.sign(), theirs.sign(), authority.sign(LOCAL, 6 / 86_400)].map(
+      ({ chain: cert, key }) =>
+        tls
+          .connect({ ...target, cert, key })
+          .on('error', () => {})
+          .resume(),
+    )
+    await until('all are connected', () => accepted === 3)
+    listeners.renew({ ...own, authorities: authority.certificate })
+    await until('two are closed', () => sockets[1]!.closed && sockets[2]!.closed)
+    assert.match(refused.join(), /^[^,]*no longer trusted,[^,]*has expired$/)
+    assert.equal(sockets[0]!.closed, false)
+    sockets[0]!.destroy()
+    await listener.close()
   })
 
   it('does not let one address take all handshake slots', async function () {

@@ -44,7 +44,6 @@ interface Failure {
   readonly isRetriable?: boolean
 }
 
-const SCRAM_MECHANISMS = ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const
 const USER_LENGTH_MAX = 256
 /** How many attempts of a client that keeps failing may wait for their turn. */
 const WAITING_MAX = 32
@@ -161,10 +160,7 @@ export class Authenticator {
     const login = new PlainExchange({ checks: this.#checks, find, secret, randomBytes, logger })
     const step = await login.step(Buffer.from(`\0${user}\0${password}`))
     if (step.kind !== 'done') return step.kind === 'refused' ? step : { reason: 'malformed' }
-    const storedKeys = () =>
-      SCRAM_MECHANISMS.map((mechanism) => find(mechanism, user)?.storedKey.toString('hex')).join()
-    const keysAtLogin = storedKeys()
-    return { principal: `User:${step.user}`, isCurrent: () => storedKeys() === keysAtLogin }
+    return { principal: `User:${step.user}`, isCurrent: () => step.isRevoked?.() !== true }
   }
 }
 

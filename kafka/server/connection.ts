@@ -342,6 +342,11 @@ export class KafkaConnection
   // Closing
 
   sweep(nowMs: number): void {
+    if (this.#isServing && this.client.reauthentication?.isRevoked?.() === true) {
+      const { principal } = this.client
+      this.client.onRejected('denied', 'the credential was deleted or replaced', { principal })
+      this.drain('denied')
+    }
     if (!this.#isResponding) return
     if (this.#responses.holdsChunks || this.#state.unsentBytes > 0) this.#settle()
     const { unsentBytes, waiting } = this.#state

@@ -9,7 +9,7 @@ export type CloseReason =
   | 'no_controller' // the client kept asking a node that has no controller
   | 'produce_error' // the only way to report an error with acks=0
   | 'failed' // a handler failed
-  | 'denied' // authentication failed
+  | 'denied' // authentication failed, or the credential has ended
   | 'limit' // too many connections
   | 'stopping'
 
@@ -17,7 +17,7 @@ export type CloseReason =
 export interface ManagedConnection {
   /** Stops reading from the connection for `waitMs`. */
   throttle(waitMs: number): void
-  /** Called periodically to close the connection if it is stalled or idle. */
+  /** Called periodically to close the connection if it is stalled, idle or revoked. */
   sweep(nowMs: number): void
   /** Stops handling requests, sends the pending responses, and then ends the stream. */
   drain(reason: CloseReason): void

@@ -43,10 +43,10 @@ A node that forwards [client metrics](../operate/monitor.md#client-metrics) also
 ${COLUMNS}`
 
 const TAIL = `
-Three APIs have extensions in tagged fields from 10000, which other clients never receive.
+Four APIs have extensions in tagged fields from 10000, which other clients never receive.
 DescribeCluster returns a node's [health findings](findings.md#health-findings).
 ListPartitionReassignments and AlterPartitionReassignments plan and run a
-[rebalance](../operate/resize.md#rebalance).
+[rebalance](../operate/resize.md#rebalance). DescribeUserScramCredentials returns a user's salts.
 
 Streams groups (KIP-1071) are not supported. UnregisterController is not served either, because a
 controller has no registration apart from that of its node, which UnregisterBroker removes.

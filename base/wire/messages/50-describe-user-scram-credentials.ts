@@ -3,6 +3,8 @@
 import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
+  bool,
+  bytes,
   type Infer,
   int8,
   int16,
@@ -13,7 +15,13 @@ import {
   type Written,
 } from '../schema.ts'
 
-const request = struct({ users: array({ name: string() }, { nullable: true }) })
+/** Our own tag. A salt is no secret, because SCRAM sends it to anyone who names its user. */
+const SALT_TAG = 10_000
+
+const request = struct({
+  users: array({ name: string() }, { nullable: true }),
+  includeSalts: bool({ tag: SALT_TAG }),
+})
 
 const response = struct({
   throttleTimeMs: int32({ default: 0 }),
@@ -23,7 +31,11 @@ const response = struct({
     user: string(),
     errorCode: int16(),
     errorMessage: nullableString(),
-    credentialInfos: array({ mechanism: int8(), iterations: int32() }),
+    credentialInfos: array({
+      mechanism: int8(),
+      iterations: int32(),
+      salt: bytes({ tag: SALT_TAG }),
+    }),
   }),
 })
 

@@ -47,6 +47,27 @@ describe('kafka/metadata/security/users', () => {
     assert.equal(again.loginSecret, withAlice.loginSecret)
   })
 
+  it('deletes the delegation tokens of a user with its last credential', () => {
+    const other = upsertion('alice', { mechanism: SHA_256, saltedPassword: Buffer.alloc(32) })
+    const both = alter(withAlice, { upsertions: [other] }).after
+    const times = { issueTimestamp: 0, maxTimestamp: 9, expirationTimestamp: 9 }
+    const tokens = ['alice', 'bob'].map((tokenId) => {
+      const owner = `User:${tokenId}`
+      const type = 'DelegationTokenRecord' as const
+      return { type, owner, requester: owner, renewers: [], ...times, tokenId }
+    })
+    const left = (...requests: number[][]) => {
+      let { image } = replay(both, tokens, both.offset + 2, 1)
+      for (const codes of requests) {
+        const deletions = codes.map((mechanism) => ({ name: 'alice', mechanism }))
+        image = alter(image, { deletions }).after
+      }
+      return ['alice', 'bob'].filter((id) => image.tokens.has(id))
+    }
+    assert.deepEqual(left([SHA_256]), ['alice', 'bob'])
+    assert.deepEqual([left([SHA_256], [SHA_512]), left([SHA_256, SHA_512])], [['bob'], ['bob']])
+  })
+
   // A step such as '256=a 512=b' is one request that sets passwords; '-512' deletes a credential.
   for (const [steps, accepted] of [
     [['256=a 512=a', '512=b'], 'b'],
@@ -130,9 +151,9 @@ describe('kafka/metadata/security/users', () => {
       { mechanism: SHA_512, iterations: 4096 },
     ]
     const alice = { user: 'alice', errorCode: 0, errorMessage: null, credentialInfos }
-    assert.deepEqual(describeUsers(after, { users: null }).results, [alice])
+    assert.deepEqual(describeUsers(after, { users: null, includeSalts: false }).results, [alice])
     const asked = ['alice', 'nobody', 'twice', 'twice'].map((name) => ({ name }))
-    const { results } = describeUsers(after, { users: asked })
+    const { results } = describeUsers(after, { includeSalts: false, users: asked })
     assert.deepEqual(
       results.map(({ errorCode }) => errorCode),
       [0, 91, 92],

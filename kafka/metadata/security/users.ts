@@ -116,12 +116,31 @@ export function decideAlterUsers(
     records.push({ type: 'RemoveUserScramCredentialRecord', name, mechanism })
   }
   if (valid.length > 0) records.push(...secretRecords(image, random), ...valid.map(userRecord))
-  records.push(...successors)
+  records.push(...successors, ...orphanedTokenRecords(image, deletions.filter(isAccepted), valid))
   const results = usersOf(request).map((user) => {
     const [errorCode, errorMessage] = rejected.get(user) ?? [NONE, null]
     return { user, errorCode, errorMessage }
   })
   return { records, result: { results } }
+}
+
+/** The delegation tokens of a user end with its last credential. */
+function orphanedTokenRecords(
+  { users, tokens }: MetadataImage,
+  deleted: readonly { readonly name: string; readonly mechanism: number }[],
+  upserted: readonly NewUser[],
+): MetadataRecord[] {
+  const keys = new Set(deleted.map(({ name, mechanism }) => userKey(mechanism, name)))
+  const gone = new Set<string>()
+  for (const { name, mechanism } of deleted) {
+    const other = userKey(otherScramCode(mechanism), name)
+    if (keys.has(other) || !users.has(other)) gone.add(`User:${name}`)
+  }
+  for (const { name } of upserted) gone.delete(`User:${name}`)
+  if (gone.size === 0) return []
+  return [...tokens.entries()]
+    .filter(([, { owner }]) => gone.has(owner))
+    .map(([tokenId]) => ({ type: 'RemoveDelegationTokenRecord', tokenId }))
 }
 
 /**
@@ -163,12 +182,13 @@ function successorRecords(
 
 export function describeUsers(
   image: MetadataImage,
-  { users }: DescribeUsersRequest,
+  { users, includeSalts }: DescribeUsersRequest,
 ): DescribeUsersResponse {
-  const known = new Map<string, { mechanism: number; iterations: number }[]>()
-  for (const [key, { iterations }] of image.users.entries()) {
+  const known = new Map<string, { mechanism: number; iterations: number; salt?: Buffer }[]>()
+  for (const [key, { iterations, salt }] of image.users.entries()) {
     const { mechanism, name } = parseUserKey(key)
-    known.set(name, [...(known.get(name) ?? []), { mechanism, iterations }])
+    const info = { mechanism, iterations, ...(includeSalts && { salt }) }
+    known.set(name, [...(known.get(name) ?? []), info])
   }
   const requested = users === null ? [] : [...users].map(({ name }) => name)
   const names = requested.length === 0 ? [...known.keys()].sort() : [...new Set(requested)]

@@ -44,7 +44,7 @@ export interface SaslListenerDeps {
   readonly mechanisms: readonly Mechanism[]
   /** Undefined if OAUTHBEARER is not enabled. */
   readonly tokens: TokenVerifier | undefined
-  /** `connections.max.reauth.ms`. With 0, a session lasts as long as its connection. */
+  /** `connections.max.reauth.ms`. With 0, a session lasts as long as its credential. */
   readonly sessionMsMax: number
   /** Overrides `sessionMsMax` by mechanism. */
   readonly sessionMsMaxOf?: ReadonlyMap<Mechanism, number> | undefined
@@ -147,6 +147,8 @@ export class SaslSession implements Reauthentication {
   /** Expiry time on the monotonic clock. */
   #endsAtMs = Number.POSITIVE_INFINITY
   #exchange: Exchange | undefined
+  /** Returns true once the credential of the last authentication has been deleted or replaced. */
+  isRevoked: Authenticated['isRevoked']
 
   constructor(logins: SaslListener, mechanism: Mechanism, login: Authenticated) {
     this.#logins = logins
@@ -217,6 +219,7 @@ export class SaslSession implements Reauthentication {
   #last(login: Authenticated): number {
     const lifetimeMs = this.#logins.lifetimeMs(login, this.#mechanism)
     this.lifetimeMs = lifetimeMs
+    this.isRevoked = login.isRevoked
     const nowMs = this.#logins.deps.clock.monotonicMs()
     this.#endsAtMs = lifetimeMs === 0 ? Number.POSITIVE_INFINITY : nowMs + lifetimeMs
     return lifetimeMs

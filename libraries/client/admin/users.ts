@@ -30,24 +30,40 @@ export function listUsers(requests: AdminRequests): Promise<UserDescription[]> {
   )
 }
 
-/** Creates the user or replaces its password, for every SCRAM mechanism. */
+type Salted = { readonly mechanism: number; readonly salt: Buffer; readonly iterations: number }
+
+/**
+ * Creates the user or replaces its password, for every SCRAM mechanism. The user keeps its salts,
+ * so the same password gives the same credentials, and their connections stay open.
+ */
 export async function setPassword(
   requests: AdminRequests,
   random: Random,
   name: string,
   password: string,
 ): Promise<void> {
-  await alter(requests, { deletions: [], upsertions: await upsertionsOf(random, name, password) })
+  const body = { users: [{ name }], includeSalts: true }
+  const request = { to: 'any', api: describeUserScramCredentials, body } as const
+  const known = await ask(requests, request, ({ results }) => [
+    ...(results[0]?.credentialInfos ?? []),
+  ])
+  const upsertions = await upsertionsOf(random, name, password, known)
+  await alter(requests, { deletions: [], upsertions })
 }
 
 export function upsertionsOf(
   random: Random,
   name: string,
   password: string,
+  known: readonly Salted[] = [],
 ): Promise<AlterUsersRequest['upsertions']> {
   return Promise.all(
     (Object.keys(SCRAM) as ScramMechanism[]).map(async (mechanism) => {
-      const salted = { salt: random.bytes(SALT_BYTES), iterations: ITERATIONS_MIN }
+      const kept = known.find(
+        (one) => one.mechanism === SCRAM[mechanism].code && one.salt.length > 0,
+      )
+      const { salt = random.bytes(SALT_BYTES), iterations = ITERATIONS_MIN } = kept ?? {}
+      const salted = { salt, iterations }
       const saltedPassword = await saltPassword(mechanism, password, salted)
       return { name, mechanism: SCRAM[mechanism].code, ...salted, saltedPassword }
     }),
