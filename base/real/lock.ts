@@ -116,9 +116,8 @@ function claimAndWrite(path: string, holder: Holder): DiskLock | undefined {
 }
 
 /**
- * Holds the lock by a claim until it can be written. Earlier releases do not know claims, but they
- * cannot write a lock on a full disk either. If one is faster once there is space, this process
- * ends with an uncaught error.
+ * Holds the lock by a claim until it can be written. If a process that has not seen the claim
+ * writes the lock first, this process ends with an uncaught error.
  */
 function claimUntilWritten(path: string, holder: Holder): DiskLock {
   const claim = addClaim(path, nameOf(holder))

@@ -10,7 +10,7 @@ import { connect, json, string, topic } from '../../libraries/client/client.ts'
 import { runCommand } from '../../tools/rig/command.ts'
 import { JavaProgram } from '../../tools/rig/java-program.ts'
 import { NumberedWriter } from '../../tools/rig/numbered-writer.ts'
-import { sleep, temporaryDirectory } from '../../tools/rig/processes.ts'
+import { prepareServer, sleep, temporaryDirectory } from '../../tools/rig/processes.ts'
 import {
   PEER_RELEASES,
   PREVIOUS_RELEASE,
@@ -222,6 +222,22 @@ describe('chaos-tests/upgrade: real processes', function () {
       }
     })
   }
+
+  it('rejects a mirror of 0.2.0, which hides the end of its logs', async function () {
+    const { commit } = RELEASES.find(({ name }) => name === '0.2.0')!
+    const program = await orSkip(this, prepareRelease(commit))
+    const source = await prepareServer({ peer: 'odradek', program })
+    const target = await prepareServer({ peer: 'odradek' })
+    try {
+      await Promise.all([source.start(), target.start()])
+      const words = ['mirror', 'create', source.bootstrap, '--yes', '-b', target.bootstrap]
+      const { code, output } = await runCommand(words)
+      assert.equal(code, 1, output)
+      assert.match(output, /too old/)
+    } finally {
+      await Promise.all([source.remove(), target.remove()])
+    }
+  })
 
   for (const release of RELEASES.filter((one) => !PEER_RELEASES.includes(one))) {
     it(`reports a peer that runs ${release.name}`, async function () {
