@@ -48,3 +48,12 @@ export function listenError(error: NodeJS.ErrnoException, address: Address): Use
   if (code === 'EADDRINUSE') return new TakenPortError(message, address.port, { cause: error })
   return new UserError(message, 1, { cause: error })
 }
+
+export function isLoopback(address: string | undefined): boolean {
+  if (address === undefined) return false
+  return address === '::1' || /^(::ffff:)?127\.\d+\.\d+\.\d+$/.test(address)
+}
+
+/** An IPv6 address may be in brackets, as in a URL. */
+export const isLoopbackHost = (host: string): boolean =>
+  host === 'localhost' || host === '[::1]' || isLoopback(host)

@@ -23,7 +23,6 @@ describe('http: names that ACLs hide', () => {
         .join(),
       'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
       'super.users': 'User:admin',
-      'http.login': 'true',
       'group.initial.rebalance.delay.ms': '0',
       'offsets.topic.num.partitions': '1',
       'transaction.state.log.num.partitions': '1',

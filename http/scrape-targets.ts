@@ -3,10 +3,9 @@
  * list for as long as it is registered, because its failing scrapes are what raises the alert.
  */
 
-import { type Address, hostPort } from '../base/address.ts'
+import { type Address, hostPort, isLoopbackHost } from '../base/address.ts'
 import type { Settings } from '../kafka/config/settings.ts'
 import type { NodeQuery } from './cluster/user-cluster.ts'
-import { isLoopbackHost } from './server/exposure.ts'
 import type { Handlers } from './server/handlers.ts'
 
 const MONITORING = 'http.monitoring.address'

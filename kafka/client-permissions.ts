@@ -48,8 +48,7 @@ export const mayConfigureTopic = (permissions: ClientPermissions, topic: string)
   permissions.allows('create', 'topic', topic) ||
   permissions.check('alterConfigs', 'topic', topic)
 
-/** The principal of an unauthenticated client. */
-export const ANONYMOUS = 'User:ANONYMOUS'
+export { ANONYMOUS } from '../base/security/acls.ts'
 
 /** Used for every client when authorization is disabled. */
 export const ALLOW_ALL: ClientPermissions = {

@@ -9,7 +9,7 @@ import type { Logger } from '../base/logger.ts'
 import type { Vault } from '../base/security/vault.ts'
 import { STALE_FOR_MS, WITHOUT_CONTROLLER_MS } from '../base/timings.ts'
 import type { World } from '../base/world.ts'
-import { authorizerOptionsOf } from '../kafka/config/security.ts'
+import { expectNoLostPeers, nodeSecurity } from '../kafka/config/node-security.ts'
 import type { Settings } from '../kafka/config/settings.ts'
 import { registrationRequest } from '../kafka/metadata/brokers/broker-registrations.ts'
 import { Controller } from '../kafka/metadata/controller/controller.ts'
@@ -138,8 +138,8 @@ export class ClusterMember {
     const vault = keys && (() => keys.current())
     this.vault = vault
     this.users = new NodeUsers(this.quorum, vault, settings)
-    const aclOptions = authorizerOptionsOf(settings)
-    this.authorizer = aclOptions && new ImageAuthorizer(this.quorum, aclOptions)
+    const { authorization } = nodeSecurity(settings)
+    this.authorizer = authorization && new ImageAuthorizer(this.quorum, authorization)
     this.budget = new StateBudget(clock, logger)
     this.controller = new Controller({
       budget: this.budget,
@@ -184,11 +184,14 @@ export class ClusterMember {
 
   /** Opens the controller listener and joins the quorum. */
   async start(): Promise<void> {
-    const listener = this.#deps.settings.controllerListener
-    if (listener !== undefined) {
+    const { settings } = this.#deps
+    const listener = settings.controllerListener
+    if (listener !== undefined && nodeSecurity(settings).peers !== 'nobody') {
       this.#port = await this.mesh.listen(listener.host, listener.port)
     }
     await this.quorum.start()
+    // Added voters could not reach a closed port, so this node would never catch up.
+    expectNoLostPeers(settings, this.quorum.storedBrokers?.keys() ?? [])
     this.mesh.meet(this.quorum.storedBrokers)
     this.controller.start()
   }

@@ -4,6 +4,8 @@ import type { Clock } from '../base/clock.ts'
 import type { DiskLock } from '../base/disk.ts'
 import { PartitionLines } from '../base/partition-lines.ts'
 import type { World } from '../base/world.ts'
+import { firstUsersOf } from '../kafka/config/first-users.ts'
+import { expectNoLostPeers } from '../kafka/config/node-security.ts'
 import type { Settings } from '../kafka/config/settings.ts'
 import { topicLogConfig } from '../kafka/config/topic-log-config.ts'
 import { rejectForeignDirectories } from '../kafka/metadata/identity/foreign-directories.ts'
@@ -33,7 +35,7 @@ import { type ListedLog, LogStore } from '../storage/log/store/store.ts'
 import { requireHeap } from './client-state/client-state.ts'
 import { ClusterMember, type ClusterMemberDeps } from './cluster-member.ts'
 import { type DescriptorBudget, descriptorBudget } from './descriptor-budget.ts'
-import { firstUsers } from './security/first-users.ts'
+import { withCredentials } from './security/first-users.ts'
 import { VERSION } from './version.ts'
 
 const CLEANING_MS_MIN = 100
@@ -139,8 +141,8 @@ export async function joinCluster(
   callbacks: Pick<ClusterMemberDeps, 'onStale' | 'onFatal'>,
 ): Promise<Joined> {
   const { world, settings, store, claim, held } = recovered
-  const users = settings.optionalText('sasl.first.users')
-  const hashed = users === null ? undefined : firstUsers(users, world.random)
+  const users = firstUsersOf(settings)
+  const hashed = users.length === 0 ? undefined : withCredentials(users, world.random)
   const member = new ClusterMember({
     ...recovered,
     ...callbacks,
@@ -151,6 +153,7 @@ export async function joinCluster(
   held.member = member
   await member.start()
   const clusterId = await catchUp(recovered, member)
+  expectNoLostPeers(settings, member.quorum.image.brokers.keys())
   return { ...recovered, member, identity: await adoptClusterId(world.disk, claim, clusterId) }
 }
 

@@ -66,9 +66,11 @@ export function nodeSettings(options: TestClusterOptions, place: Place, warn: Wa
   }
   const name = servedListener(options, values, place, warn)
   const [controller] = listOf(values['controller.listener.names'])
+  const protocols = protocolSettings(options, values, name)
   return {
+    ...permissionSettings({ ...values, ...protocols }, name),
     ...values,
-    ...protocolSettings(options, values, name),
+    ...protocols,
     listeners: `${name}://:${KAFKA_PORT},${controller}://${hostOf(place.id)}:${CLUSTER_PORT}`,
     'advertised.listeners': `${name}://${advertisedAddress(values, name, place, warn)}`,
   }
@@ -120,6 +122,14 @@ function protocolSettings(
   if (!users && !tls) return {}
   protocols.set(name, users || given.startsWith('SASL_') ? 'SASL_PLAINTEXT' : 'PLAINTEXT')
   return { [PROTOCOLS]: [...protocols].map((pair) => pair.join(':')).join(',') }
+}
+
+/** Users may do everything until the test names an administrator or creates an ACL. */
+function permissionSettings(values: Values, name: string): Values {
+  const protocol = parseProtocolMap(PROTOCOLS, values[PROTOCOLS] ?? '').get(name) ?? name
+  const isDecided = Boolean(values['super.users'] || values['authorizer.class.name'])
+  const isFree = protocol.startsWith('SASL_') && !isDecided
+  return isFree ? { 'allow.everyone.if.no.acl.found': 'true' } : {}
 }
 
 /** An address other than the node's own is right only if the test runs a proxy there. */

@@ -256,14 +256,17 @@ describe('http/registry: a real node', () => {
 
 describe('http/registry: a node with users and ACLs', () => {
   it("applies the ACLs of a subject's topic, and audits changes", async () => {
-    const cluster = await startApiCluster(1, {
-      'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
-      'super.users': 'User:admin;User:ANONYMOUS',
-      'sasl.first.users': ['admin', 'ann']
-        .map((name) => `SCRAM-SHA-512=[name=${name},password=${name}-secret]`)
-        .join(),
-      'http.login': 'true',
-    })
+    const cluster = await startApiCluster(
+      1,
+      {
+        'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+        'super.users': 'User:admin;User:ANONYMOUS',
+        'sasl.first.users': ['admin', 'ann']
+          .map((name) => `SCRAM-SHA-512=[name=${name},password=${name}-secret]`)
+          .join(),
+      },
+      { hasSaslListener: true },
+    )
     try {
       const { registryUrl, node } = cluster.nodes[0]!
       const as = (user: string) => clientOf(registryUrl.replace('//', `//${user}:${user}-secret@`))

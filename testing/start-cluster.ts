@@ -1,11 +1,12 @@
 /** `odradek/testing`: the in-process cluster, with the schema registry's HTTP server added. */
+
 import { UserError } from '../base/errors.ts'
 import { builtInRegistry } from '../http/registry/access.ts'
 import { RegistrySite } from '../http/registry/site.ts'
-import { isSecured } from '../http/server/exposure.ts'
 import { expectNoBrowser } from '../http/server/gatekeeper.ts'
 import { HttpServer } from '../http/server/server.ts'
 import { ANONYMOUS } from '../kafka/client-permissions.ts'
+import { nodeSecurity } from '../kafka/config/node-security.ts'
 import type { Analyzer } from '../kafka/registry/analysis-types.ts'
 import { startCluster as start, type TestCluster, type TestClusterOptions } from './cluster.ts'
 import type { RegistryListener } from './registry-listener.ts'
@@ -22,7 +23,7 @@ const analyzer: Analyzer = async (job) =>
   (await import('../kafka/registry/analysis.ts')).analyze(job)
 
 const listenForRegistry: RegistryListener = async ({ settings, logger, port, run }) => {
-  if (isSecured(settings)) {
+  if (nodeSecurity(settings).authorization !== undefined) {
     throw new UserError('schemaRegistry cannot be combined with authentication or ACLs in a test')
   }
   const site = new RegistrySite(logger)

@@ -118,3 +118,7 @@ function isPatternMatching({ patternType, resourceName }: AclFilter, acl: Acl): 
     ? resourceName.startsWith(acl.resourceName)
     : acl.resourceName === WILDCARD
 }
+
+/** The principal of an unauthenticated client. No client can authenticate under this name. */
+export const ANONYMOUS = 'User:ANONYMOUS'
+export const RESERVED_NAME = 'the name ANONYMOUS is reserved for clients without credentials'

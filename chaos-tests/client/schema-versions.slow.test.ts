@@ -65,14 +65,17 @@ describe('odradek/schemas: versions, types and permissions', () => {
       { principal: 'User:ann', operation: 'write', resource: 'topic', name },
     ])
   before(async () => {
-    cluster = await startApiCluster(1, {
-      'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
-      'super.users': 'User:admin;User:ANONYMOUS',
-      'sasl.first.users': ['admin', 'ann']
-        .map((name) => `SCRAM-SHA-512=[name=${name},password=${name}-secret]`)
-        .join(),
-      'http.login': 'true',
-    })
+    cluster = await startApiCluster(
+      1,
+      {
+        'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+        'super.users': 'User:admin;User:ANONYMOUS',
+        'sasl.first.users': ['admin', 'ann']
+          .map((name) => `SCRAM-SHA-512=[name=${name},password=${name}-secret]`)
+          .join(),
+      },
+      { hasSaslListener: true },
+    )
     client = await connect({ brokers: brokers(), log: (_, { event }) => void events.push(event) })
     admin = new RestClient(httpTransport({ urls: [urlOf('admin')], timeoutMs: 20_000 }))
   })

@@ -38,6 +38,15 @@ function shortened(text: string): string {
   })
 }
 
+/** Both the job and each of its discovery URLs need the credentials. */
+function withLogin(job: string, login: readonly string[]): string {
+  if (login.length === 0) return job
+  const indented = (width: number) => login.map((line) => `\n${' '.repeat(width)}${line}`).join('')
+  return job
+    .replace(/- url: http(.*)/g, `- url: https$1${indented(8)}`)
+    .replace(/- job_name: .*/, `$&\n    scheme: https${indented(4)}`)
+}
+
 const matching = (name: string, labels: Labels) => (alert: Alert) =>
   Object.entries({ ...labels, alertname: name }).every(
     ([key, value]) => alert.labels[key] === value,
@@ -49,6 +58,8 @@ export class Monitoring {
   /** The limit for an alert to fire or to clear. */
   timeoutMs = 300_000
   shortensDelays = true
+  /** The YAML lines with which Prometheus authenticates, if the nodes need a login. */
+  login: readonly string[] = []
   readonly #site: Site
   #processes: ChildProcess[] = []
   #starts = 0
@@ -76,7 +87,7 @@ export class Monitoring {
         'global: {scrape_interval: 5s, evaluation_interval: 5s}',
         'rule_files: [recording.yml, alerts.yml]',
         `alerting: {alertmanagers: [{static_configs: [{targets: ['${ALERTMANAGER}']}]}]}`,
-        /```yaml\n([^`]+)```/.exec(read('docs/operate/monitor.md'))![1],
+        withLogin(/```yaml\n([^`]+)```/.exec(read('docs/operate/monitor.md'))![1]!, this.login),
         '  - {job_name: odradek-verify, file_sd_configs: [{files: [verify.json]}]}',
       ].join('\n'),
     )

@@ -43,8 +43,13 @@ export async function expectService(node: ServerProcess): Promise<void> {
   } finally {
     await client.close()
   }
+  // A node without a login ignores the credentials.
+  const headers = { authorization: `Basic ${btoa('metrics:secret')}` }
   for (const path of ['/readyz', '/metrics']) {
-    const response = await promptly(path, fetch(`http://127.0.0.1:${node.ports.http}${path}`))
+    const response = await promptly(
+      path,
+      fetch(`http://127.0.0.1:${node.ports.http}${path}`, { headers }),
+    )
     assert.equal(response.status, 200, await response.text())
   }
 }
@@ -119,6 +124,8 @@ export function withTokenListener(ports: Ports, port: number): Record<string, st
     'listener.security.protocol.map':
       'PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT',
     'sasl.enabled.mechanisms': 'OAUTHBEARER',
+    'super.users': 'User:alice',
+    'sasl.first.users': 'SCRAM-SHA-512=[name=metrics,password=secret,scrape=true]',
   }
 }
 

@@ -2,6 +2,7 @@
  * Backs up three real nodes while a stream application runs, deletes every disk, and restores. The
  * store is SeaweedFS if that is installed, and otherwise a directory.
  */
+
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { rmSync, writeFileSync } from 'node:fs'
@@ -20,6 +21,7 @@ import {
 } from '../../libraries/client/client.ts'
 import { queue } from '../../libraries/queue/queue.ts'
 import { app } from '../../libraries/streams/app.ts'
+import { certifiedLinks } from '../../proto/testing/certificates.ts'
 import { runCommand } from '../../tools/rig/command.ts'
 import { sleep, temporaryDirectory } from '../../tools/rig/processes.ts'
 import {
@@ -114,7 +116,6 @@ describe('chaos-tests/operations: backup and restore', function () {
       'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
       'super.users': 'User:ANONYMOUS;User:admin',
       'sasl.first.users': 'SCRAM-SHA-512=[name=admin,password=of-admin]',
-      'http.login': 'true',
       'sasl.enabled.mechanisms': 'SCRAM-SHA-512',
       'num.partitions': '2',
       'offsets.topic.num.partitions': '3',
@@ -127,10 +128,11 @@ describe('chaos-tests/operations: backup and restore', function () {
     const [registryPort, ...others] = await freePorts(4)
     saslPorts = others
     registryUrl = `http://127.0.0.1:${registryPort}`
+    const linksOf = certifiedLinks()
     for (const [at, { ports, options }] of group.nodes.entries()) {
       const sasl = `SASL_PLAINTEXT://127.0.0.1:${saslPorts[at]}`
       const advertised = `PLAINTEXT://127.0.0.1:${ports.kafka},${sasl}`
-      Object.assign(options.properties!, {
+      Object.assign(options.properties!, linksOf(at + 1), {
         listeners: `${advertised},CONTROLLER://127.0.0.1:${ports.controller}`,
         'advertised.listeners': advertised,
         ...(at === 0 && { 'schema.registry.address': `127.0.0.1:${registryPort}` }),

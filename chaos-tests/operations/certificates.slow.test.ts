@@ -56,9 +56,10 @@ describe('operations/certificates', () => {
           {
             listeners: 'PLAINTEXT://127.0.0.1:0,CONTROLLER://:0',
             'listener.security.protocol.map': 'PLAINTEXT:SSL,CONTROLLER:PLAINTEXT',
+            'controller.quorum.voters': '1@127.0.0.1:1,2@127.0.0.1:2',
             'authorizer.class.name': AUTHORIZER,
           },
-          /authorization requires TLS between nodes/,
+          /add listener\.security\.protocol\.map=PLAINTEXT:SSL,CONTROLLER:SSL/,
         ],
       ]
       for (const [change, expected] of cases) {

@@ -1,7 +1,9 @@
 /** One short pass through the features of a real cluster. The slow tier covers each in depth. */
+
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { freePorts } from '../../base/testing/free-ports.ts'
+import { certifiedLinks } from '../../proto/testing/certificates.ts'
 import { temporaryDirectory } from '../../tools/rig/processes.ts'
 import { CURRENT_FORMAT } from '../../tools/rig/releases.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
@@ -17,13 +19,15 @@ describe('three real nodes', () => {
   before(async () => {
     store = temporaryDirectory('store')
     const ports = await freePorts(3)
+    const linksOf = certifiedLinks()
     group = await ServerGroup.start({
       peer: 'odradek',
       count: 3,
-      propertiesOf: (at) => ({
+      propertiesOf: (at, own) => ({
+        ...linksOf(at + 1),
         ...settingsFor(CURRENT_FORMAT),
         ...firstUserFor(CURRENT_FORMAT),
-        ...serviceSettings(CURRENT_FORMAT, store, ports[at]!),
+        ...serviceSettings(CURRENT_FORMAT, store, { ...own, registry: ports[at]! }),
         'log.retention.check.interval.ms': '200',
         'offsets.topic.num.partitions': '3',
         'transaction.state.log.num.partitions': '3',

@@ -40,7 +40,7 @@ function securedSettings(authority: TestAuthority, tokens: TokenLogin): Record<s
   }
   return {
     'cluster.id': CLUSTER,
-    'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,CONTROLLER:SSL',
+    'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL,CONTROLLER:SSL',
     'ssl.keystore.type': 'PEM',
     'ssl.truststore.type': 'PEM',
     'ssl.keystore.location': files.own,
@@ -51,7 +51,6 @@ function securedSettings(authority: TestAuthority, tokens: TokenLogin): Record<s
     'sasl.enabled.mechanisms': 'SCRAM-SHA-512,OAUTHBEARER',
     ...tokens.settings(publish),
     'http.tls': 'node',
-    'http.login': 'true',
   }
 }
 
@@ -60,7 +59,16 @@ describe('operations/schema-registry: a secured node', () => {
     const authority = new TestAuthority()
     const tokens = new TokenLogin()
     const properties = securedSettings(authority, tokens)
-    const { group, urls } = await startRegistryGroup({ peer: 'odradek', count: 1, properties })
+    const { group, urls } = await startRegistryGroup({
+      peer: 'odradek',
+      count: 1,
+      properties,
+      propertiesOf: (_, { kafka, controller }) => ({
+        listeners:
+          `PLAINTEXT://127.0.0.1:${kafka},SASL_SSL://127.0.0.1:0,` +
+          `CONTROLLER://127.0.0.1:${controller}`,
+      }),
+    })
     try {
       const [url, ca] = [urls[0]!, readFileSync(properties['ssl.truststore.location']!, 'utf8')]
       const as = (pair: string) => clientOf(url.replace('//', `//${pair}@`), { tls: { ca } })

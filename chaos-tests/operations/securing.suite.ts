@@ -2,6 +2,7 @@
  * Secures a running plaintext cluster one node at a time, following docs/operate/security.md.
  * Clients keep producing: no send may fail, and every record must appear exactly once.
  */
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect } from 'node:net'
@@ -19,6 +20,7 @@ import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { splitAddress } from '../../libraries/client/nodes.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { TestAuthority } from '../../proto/testing/certificates.ts'
+import { acceptsPlainPeer } from '../../tools/rig/nodes.ts'
 import { NumberedWriter } from '../../tools/rig/numbered-writer.ts'
 import { sleep } from '../../tools/rig/processes.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
@@ -68,6 +70,7 @@ class Operator {
       'cluster.id': this.#clusterId,
       'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL,CONTROLLER:SSL',
       'ssl.links.optional': 'true',
+      'super.users': `User:${LOGIN.user}`,
       'ssl.keystore.location': own,
       'ssl.truststore.location': trusted,
       'sasl.enabled.mechanisms': LOGIN.mechanism,
@@ -146,7 +149,11 @@ describe('operations/securing', function () {
       await reader.close()
       for (const { ports } of group.nodes) {
         assert.equal(await isOpen(ports.kafka), false, 'the plaintext listener is still open')
-        assert.equal(await speaksPlain(ports.controller), false, 'the controller accepts plaintext')
+        assert.equal(
+          await acceptsPlainPeer('127.0.0.1', ports.controller),
+          false,
+          'the controller accepts plaintext',
+        )
       }
     } finally {
       await operator.end()
@@ -197,21 +204,5 @@ function isOpen(port: number): Promise<boolean> {
     const socket = connect(port, '127.0.0.1', () => resolve(true))
     socket.on('error', () => resolve(false))
     socket.on('connect', () => socket.destroy())
-  })
-}
-
-/** Checks whether the port responds to a plaintext HTTP/2 preface. */
-function speaksPlain(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = connect(port, '127.0.0.1', () =>
-      socket.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'),
-    )
-    socket.on('error', () => resolve(false))
-    socket.on('close', () => resolve(false))
-    // Frame type 4 is SETTINGS.
-    socket.on('data', (response: Buffer) => {
-      resolve(response.length > 3 && response[0] === 0 && response[3] === 4)
-      socket.destroy()
-    })
   })
 }

@@ -54,7 +54,7 @@ describe('operations/starts', () => {
       [{ listeners: 'PLAINTEXT://127.0.0.1:99999' }, /listeners/],
       [{ 'advertised.listeners': 'PLAINTEXT://0.0.0.0:9092' }, /advertised\.listeners/],
       [{ 'http.address': 'nonsense' }, /http\.address/],
-      [{ 'http.insecure': 'perhaps' }, /http\.insecure/],
+      [{ 'http.tls': 'perhaps' }, /http\.tls/],
       [{ 'metrics.partition.level': 'fine' }, /metrics\.partition\.level/],
       [{ 'controller.quorum.voters': '7@127.0.0.1:1' }, /controller\.quorum\.voters/],
     ]
@@ -69,22 +69,7 @@ describe('operations/starts', () => {
     }
     const unknown = await messageOf({ ...good, 'log.retension.ms': '5' })
     assert.match(unknown, /line 7 of \S+: .* did you mean log\.retention\.ms\?/)
-    assert.match(await messageOf({ ...good, 'http.address': '0.0.0.0:0' }), /http\.insecure=true/)
-  })
-
-  it('settings: warns about passwords when HTTP authentication is used without TLS', async () => {
-    const [port] = await freePorts(1)
-    const more = { 'http.address': `0.0.0.0:${port}`, 'http.login': 'true' }
-    // The data directory cannot be created, so the node exits after the warning.
-    writeFileSync(join(root, 'no-directory'), '')
-    const properties = await propertiesOf(join(root, 'no-directory'), more)
-    const allowed = { ...properties, 'http.insecure': 'true' }
-    const { stderr } = await failedStart(allowed, { logLevel: 'warn' })
-    assert.match(stderr, /http\.unencrypted/)
-    assert.match(
-      await messageOf(properties),
-      /not both encrypted and authenticated.*http\.insecure=true/,
-    )
+    assert.match(await messageOf({ ...good, 'http.address': '0.0.0.0:0' }), /http\.address=127/)
   })
 
   it('settings: a file that is missing, a directory, or not text', async () => {

@@ -70,6 +70,7 @@ describe('chaos-tests/streams: client certificates and OAUTHBEARER', () => {
       'sasl.oauthbearer.expected.issuer': 'issuer',
       'sasl.oauthbearer.expected.audience': 'kafka',
       'sasl.oauthbearer.jwks.endpoint.url': pathToFileURL(keys).href,
+      'super.users': 'User:alice;User:CN=alice,O=Odradek',
       'connections.max.reauth.ms': '3000',
       'offsets.topic.num.partitions': '1',
       'transaction.state.log.num.partitions': '1',

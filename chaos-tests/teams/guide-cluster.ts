@@ -31,8 +31,8 @@ export function blockOf(page: string, text: string): string {
 export const sharedRecipe = (): string =>
   [
     blockOf(SECURITY, 'node.id=1'),
-    blockOf('docs/operate/authorization.md', 'authorizer.class.name'),
-    blockOf('docs/operate/http-access.md', 'http.tls=node'),
+    blockOf('docs/operate/authorization.md', 'super.users'),
+    blockOf('docs/operate/http-access.md', 'http.address=:9644'),
     blockOf('docs/operate/schema-registry.md', 'schema.registry.address'),
     'secrets.key.file=secrets.key',
     'rsm.config.storage.root=store',

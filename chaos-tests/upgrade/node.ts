@@ -5,7 +5,7 @@ import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { freePorts } from '../../base/testing/free-ports.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
-import { prepareServer, type ServerProcess } from '../../tools/rig/processes.ts'
+import { type Ports, prepareServer, type ServerProcess } from '../../tools/rig/processes.ts'
 import { settingsFor } from './contents.ts'
 
 export interface FixtureNode {
@@ -28,7 +28,7 @@ export async function prepareNode(
   const [registryPort] = await freePorts(1)
   server.options.properties = {
     ...settingsFor(format),
-    ...serviceSettings(format, store, registryPort!),
+    ...serviceSettings(format, store, { ...server.ports, registry: registryPort! }),
     ...properties,
   }
   return { server, store, registryUrl: registryUrlOf(registryPort!) }
@@ -40,13 +40,20 @@ export const registryUrlOf = (port: number): string => `http://ann:secret@127.0.
 export function serviceSettings(
   format: number,
   store: string,
-  registryPort: number,
+  ports: Ports & { readonly registry: number },
 ): Record<string, string> {
   if (format < 4) return {}
   return {
     'remote.log.storage.system.enable': 'true',
     'rsm.config.storage.root': store,
-    'schema.registry.address': `127.0.0.1:${registryPort}`,
+    'schema.registry.address': `127.0.0.1:${ports.registry}`,
+    // The registry needs a login, because a listener authenticates. Older releases need the switch.
+    listeners: [
+      `PLAINTEXT://127.0.0.1:${ports.kafka}`,
+      'SASL_PLAINTEXT://127.0.0.1:0',
+      `CONTROLLER://127.0.0.1:${ports.controller}`,
+    ].join(),
+    'sasl.enabled.mechanisms': 'SCRAM-SHA-512',
     'http.login': 'true',
     'super.users': 'User:ANONYMOUS;User:ann',
   }

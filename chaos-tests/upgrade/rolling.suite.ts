@@ -7,6 +7,7 @@ import { freePorts } from '../../base/testing/free-ports.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { connect, json, string, topic } from '../../libraries/client/client.ts'
+import { certifiedLinks } from '../../proto/testing/certificates.ts'
 import { runCommand } from '../../tools/rig/command.ts'
 import { JavaProgram } from '../../tools/rig/java-program.ts'
 import { NumberedWriter } from '../../tools/rig/numbered-writer.ts'
@@ -141,14 +142,16 @@ describe('chaos-tests/upgrade: real processes', function () {
     })
     store = temporaryDirectory('store')
     const ports = await freePorts(3)
+    const linksOf = certifiedLinks()
     const properties = { ...settingsFor(format), ...firstUserFor(format) }
     group = await ServerGroup.start({
       peer: 'odradek',
       count: 3,
       program,
       properties,
-      propertiesOf: (at) => ({
-        ...serviceSettings(format, store!, ports[at]!),
+      propertiesOf: (at, own) => ({
+        ...linksOf(at + 1),
+        ...serviceSettings(format, store!, { ...own, registry: ports[at]! }),
         'log.retention.check.interval.ms': '200',
       }),
     })

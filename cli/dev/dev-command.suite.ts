@@ -147,7 +147,7 @@ describe('cli/dev/dev-command', function () {
     assert.equal(await dev(words, ['env', 'SCHEMA_REGISTRY_URL=other'], 1).endsWith(0), '[]\n')
   })
 
-  for (const flags of ['gateway.test', '192.0.2.1 --secure']) {
+  for (const flags of ['gateway.test --insecure', '192.0.2.1 --secure']) {
     it(`opens only Kafka to a container with --advertised-host ${flags}`, async function () {
       if (spawnSync(WITH_GUEST[0]!, [...WITH_GUEST.slice(1), 'true']).status !== 0) {
         skip(this, 'unshare and ip cannot create network namespaces')
@@ -155,7 +155,7 @@ describe('cli/dev/dev-command', function () {
       const script = `ODRADEK_BOOTSTRAP=$KAFKA_EXTERNAL_BROKERS ip netns exec guest sh -c "$0"
         ss -Hltn | awk '$4 !~ /127.0.0.1/ { print $4 }' | sort`
       const words = ['--advertised-host', ...flags.split(' '), '--', 'sh', '-c', script, ROUND_TRIP]
-      const bound = flags === 'gateway.test' ? '*' : '192.0.2.1'
+      const bound = flags.startsWith('gateway.test') ? '*' : '192.0.2.1'
       const output = await dev(words, WITH_GUEST).endsWith(0)
       assert.equal(
         output.replaceAll('0.0.0.0', '*'),

@@ -22,7 +22,7 @@ import {
 import type { ReadyNode } from '../server/node-process.ts'
 import { nodeAt, ownerOfDirectory } from '../server/resource-holder.ts'
 import { cutsFileOf, splitFlags } from '../server/settings-file.ts'
-import { type DevSecurity, secureSettings, writeSecret } from './dev-security.ts'
+import { type DevSecurity, linkSettings, secureSettings, writeSecret } from './dev-security.ts'
 
 /** Names only our own files, because `--data` may name a folder that has others. */
 const GIT_IGNORE = '/.gitignore\n/[0-9]*/\n/node-*.properties\n/node-*.cuts\n/security/\n/store/\n'
@@ -39,6 +39,8 @@ export interface DevPlan {
   readonly takenRegistryPort?: number
   /** If undefined, all connections use plaintext. */
   readonly security?: DevSecurity
+  /** The certificates between the nodes of a cluster that has ACLs, but no `security`. */
+  readonly links?: DevSecurity
   /** The addresses of a second Kafka listener, for containers and other machines. */
   readonly external?: { readonly bound: string; readonly advertised: string }
   /** The environment variables that the node must not take for settings. */
@@ -302,6 +304,7 @@ export function chosenFor(plan: DevPlan, all: readonly DevPlan[]): Record<string
     'log.dirs': plan.directory,
     'http.address': `${HOST}:${plan.httpPort}`,
     ...(plan.registryPort && { 'schema.registry.address': `${HOST}:${plan.registryPort}` }),
+    ...(plan.links && linkSettings(dirname(plan.directory), plan.id, plan.links, name)),
     ...(security && secureSettings(dirname(plan.directory), plan.id, security)),
   }
   if (external === undefined) return chosen

@@ -9,7 +9,6 @@ import { join, resolve } from 'node:path'
 import { realRandom } from '../../base/real/random.ts'
 import { makeAuthority, makeCertificate } from '../../base/security/certificate-maker.ts'
 import { parseProperties } from '../../kafka/config/properties.ts'
-import { AUTHORIZER } from '../../kafka/config/security.ts'
 import { newUuid } from '../../kafka/metadata/identity/meta-properties.ts'
 import { identityUri } from '../../proto/certificates.ts'
 import { addressBytes } from '../commands/security/certs.ts'
@@ -80,21 +79,32 @@ const keysIn = (folder: string) => join(folder, 'secrets.key')
 
 const certificateOf = (folder: string, nodeId: number) => join(folder, `node-${nodeId}.pem`)
 
-/** Returns the settings, other than listeners, that secure a node of `odradek dev`. */
-export function secureSettings(
+/** Returns the settings with which nodes authenticate each other. */
+export function linkSettings(
   root: string,
   nodeId: number,
-  { authority, user, password, clusterId }: DevSecurity,
+  { authority, clusterId }: DevSecurity,
+  protocol: string,
 ): Record<string, string> {
   return {
     'cluster.id': clusterId,
-    'listener.security.protocol.map': 'SASL_SSL:SASL_SSL,CONTROLLER:SSL',
-    'http.login': 'true',
+    'listener.security.protocol.map': `${protocol}:${protocol},CONTROLLER:SSL`,
     'ssl.keystore.type': 'PEM',
     'ssl.keystore.location': certificateOf(resolve(root, 'security'), nodeId),
     'ssl.truststore.type': 'PEM',
     'ssl.truststore.location': authority,
-    'authorizer.class.name': AUTHORIZER,
+  }
+}
+
+/** Returns the settings, other than listeners, that secure a node of `odradek dev`. */
+export function secureSettings(
+  root: string,
+  nodeId: number,
+  security: DevSecurity,
+): Record<string, string> {
+  const { user, password } = security
+  return {
+    ...linkSettings(root, nodeId, security, 'SASL_SSL'),
     'secrets.key.file': keysIn(resolve(root, 'security')),
     'super.users': `User:${user}`,
     // PLAIN is enabled for Sarama, which needs an extra library and an adapter for SCRAM.

@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PROGRAM } from '../../base/testing/program.ts'
 import { until } from '../../base/testing/until.ts'
+import { AUTHORIZER } from '../../kafka/config/security.ts'
 import { freeDevPort } from './testing/free-port.ts'
 
 const AS_WINDOWS = new URL('../testing/as-windows.js', import.meta.url).href
@@ -57,6 +58,19 @@ describe('cli/dev/dev', () => {
     shell.kill('SIGTERM')
     await once(shell, 'exit')
     await allGone(nodes)
+  })
+
+  it('opens a port to other machines only with --secure or --insecure', () => {
+    const { status, stderr } = spawnSync('sh', ['-c', `${command} --advertised-host gateway.test`])
+    assert.equal(status, 2)
+    assert.match(String(stderr), /--secure.*--insecure/)
+  })
+
+  it('gives its nodes certificates if ACLs restrict anonymous clients', () => {
+    const env = { ...process.env, TMPDIR: temporary, KAFKA_AUTHORIZER_CLASS_NAME: AUTHORIZER }
+    const create = `"${process.execPath}" "${PROGRAM}" topic create denied`
+    const { stderr } = spawnSync('sh', ['-c', `${command} -- ${create}`], { env })
+    assert.match(String(stderr), /audit\.access_denied/)
   })
 
   it('does not overwrite the settings of running nodes', async () => {

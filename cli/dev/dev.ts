@@ -35,7 +35,9 @@ import { prepareSecurity } from './dev-security.ts'
 import { DevShutdown } from './dev-shutdown.ts'
 import { sortVariables } from './dev-variables.ts'
 
-const AUTHORIZER_VARIABLES = ['KAFKA_AUTHORIZER_CLASS_NAME', 'KAFKA_CFG_AUTHORIZER_CLASS_NAME']
+const AUTHORIZER_VARIABLES = ['KAFKA', 'KAFKA_CFG', 'ODRADEK'].map(
+  (one) => `${one}_AUTHORIZER_CLASS_NAME`,
+)
 
 interface DevOptions {
   readonly nodes: string
@@ -45,11 +47,11 @@ interface DevOptions {
   readonly set?: string[]
   readonly ephemeral?: boolean
   readonly secure?: boolean
+  readonly insecure?: boolean
   readonly tiered?: boolean
 }
 
 const READY_TIMEOUT_MS = 60_000
-const OWN_REGISTRY = /^(schema\.registry\.address|authorizer\.class\.name|http\.login)$/
 const NODES_MAX = 9
 const PORT_MAX = 65_535
 
@@ -68,7 +70,8 @@ export function addDevCommand(program: Command): void {
     .option('--port <port>', 'Kafka port of the first node; each further node adds 100', '9092')
     .option(
       '--advertised-host <host>',
-      'Also accept Kafka clients that reach this machine by this name, on each Kafka port plus 3',
+      'Also accept Kafka clients that reach this machine by this name, on each Kafka port ' +
+        'plus 3. It needs --secure or --insecure',
     )
     .option('--set <key=value...>', 'Broker settings to apply to every node')
     .addOption(
@@ -77,6 +80,12 @@ export function addDevCommand(program: Command): void {
       ),
     )
     .option('--secure', 'Enable TLS and SASL authentication; see docs/operate/security.md')
+    .addOption(
+      new Option(
+        '--insecure',
+        'Let anyone who reaches --advertised-host use the cluster',
+      ).conflicts('secure'),
+    )
     .option('--tiered', 'Enable tiered storage, with a directory as the object store')
     .action(dev)
 }
@@ -89,6 +98,10 @@ async function dev(words: readonly string[], options: DevOptions): Promise<void>
   const count = wholeNumber(options.nodes, '--nodes')
   if (count < 1 || count > NODES_MAX) {
     throw new UserError(`--nodes must be from 1 to ${NODES_MAX}`, 2)
+  }
+  if (options.advertisedHost !== undefined && !options.secure && !options.insecure) {
+    const choice = 'add --secure to require TLS and a password, or --insecure to admit anyone'
+    throw new UserError(`--advertised-host opens the cluster to other machines; ${choice}`, 2)
   }
   const shutdown = new DevShutdown()
   const root = options.ephemeral === true ? temporaryRoot() : options.data
@@ -141,13 +154,15 @@ async function planCluster(
   )
   expectIdle(root, open)
   await expectFree(open)
-  const plans = options.secure === true ? secured(root, open, host) : open
-  if (options.secure === true) expectShared(names, plans)
-  // With its own address or its own security, the user also decides about the registry.
-  const hasAuthorizer = !options.secure && AUTHORIZER_VARIABLES.some((name) => process.env[name])
-  return hasAuthorizer || names.some((name) => OWN_REGISTRY.test(name))
-    ? plans
-    : withRegistry(plans)
+  const hasAuthorizer =
+    names.includes('authorizer.class.name') ||
+    AUTHORIZER_VARIABLES.some((name) => process.env[name])
+  let plans = open
+  if (options.secure === true) plans = secured(root, open, 'security', host)
+  // ACLs would restrict nobody if any process could join as a node.
+  else if (hasAuthorizer && count > 1) plans = secured(root, open, 'links', host)
+  expectShared(names, plans)
+  return names.includes('schema.registry.address') ? plans : withRegistry(plans)
 }
 
 /** Returns the variables to hide from the nodes. Throws UserError for invalid settings. */
@@ -183,10 +198,15 @@ function expectNotForeign(root: string, directories: readonly string[]): void {
   }
 }
 
-function secured(root: string, plans: readonly DevPlan[], host?: string): readonly DevPlan[] {
+function secured(
+  root: string,
+  plans: readonly DevPlan[],
+  use: 'security' | 'links',
+  host?: string,
+): readonly DevPlan[] {
   const nodeIds = plans.map(({ id }) => id)
   const security = prepareSecurity(root, nodeIds, host)
-  return plans.map((plan) => ({ ...plan, security }))
+  return plans.map((plan) => ({ ...plan, [use]: security }))
 }
 
 /** Waits until all nodes have exited, and returns the exit code. */
@@ -213,7 +233,6 @@ async function run(
     if (cluster.isStopping) stopCode = Math.max(stopCode, code)
     else printStatus(`node ${plan.id} exited (${how}); restart it with: ${startCommand}`)
   })
-  if (isReady) warnOfExposure(nodes)
   if (words.length === 0) {
     if (isReady) printTable(nodes, first.controller)
     await ended
@@ -228,13 +247,6 @@ async function run(
   }
   await ended
   return shutdown.command?.ended ?? exitCodeAfter(shutdown.signal!)
-}
-
-function warnOfExposure(nodes: readonly DevNode[]): void {
-  const { external, security } = nodes[0]!.plan
-  if (external === undefined || security !== undefined) return
-  const where = external.bound.startsWith(':') ? 'this machine' : external.bound
-  printStatus(`anyone who can reach ${where} can use the cluster; --secure requires a password`)
 }
 
 const bootstrapOf = (nodes: readonly DevNode[]) => nodes.map(({ plan }) => plan.kafka).join(',')

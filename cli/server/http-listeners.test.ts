@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { SILENT } from '../../base/logger.ts'
 import { freePort } from '../../base/testing/free-ports.ts'
 import { skip } from '../../base/testing/skip.ts'
-import { monitoringScope } from '../../http/server/exposure.ts'
 import { loadSettings } from '../../kafka/config/load.ts'
 import { listenForHttp, monitoringAddresses } from './http-listeners.ts'
 
@@ -31,18 +30,13 @@ describe('cli/server/http-listeners', () => {
     const listeners = 'PLAINTEXT://192.0.2.1:9092,CONTROLLER://192.0.2.1:9093'
     assert.deepEqual(await hosts({ listeners }), ['192.0.2.1:9644'])
     assert.deepEqual(await hosts({ listeners: 'PLAINTEXT://:9092' }), [':9644'])
-    assert.deepEqual(await hosts({ listeners: 'PLAINTEXT://localhost:9092' }), [])
+    assert.deepEqual(await hosts({}), [])
+    assert.deepEqual(
+      await hosts({ listeners: 'PLAINTEXT://localhost:9092,CONTROLLER://:9093' }),
+      [],
+    )
     assert.deepEqual(await hosts({ listeners, 'http.address': '127.0.0.1:9644' }), [])
     assert.deepEqual(await hosts({ listeners, 'http.monitoring.address': '' }), [])
-  })
-
-  it('offers the metrics of a secured node only with a login under TLS, or if told to', () => {
-    const scope = (flags: Record<string, string>) => monitoringScope(settingsOf(flags))
-    const sasl = { listeners: 'SASL_PLAINTEXT://:9092', 'sasl.enabled.mechanisms': 'PLAIN' }
-    assert.equal(scope({}), 'metrics')
-    assert.equal(scope(sasl), 'probes')
-    assert.equal(scope({ ...sasl, 'http.login': 'true' }), 'probes')
-    assert.equal(scope({ ...sasl, 'http.insecure': 'true' }), 'metrics')
   })
 
   it('serves only metrics and probes on the monitoring address', async () => {
@@ -70,13 +64,6 @@ describe('cli/server/http-listeners', () => {
       assert.equal(await statusOf(`http://127.0.0.1:${port}/api/v1/config`), STARTING)
     } finally {
       await admin?.close()
-    }
-  })
-
-  it('does not offer the console to other machines without http.insecure', async () => {
-    for (const host of ['', '0.0.0.0', '[::]', '192.0.2.5', '127.0.0.1.example.org']) {
-      const settings = settingsOf({ 'http.address': `${host}:0` })
-      await assert.rejects(listenForHttp(settings, SILENT, undefined), /http\.insecure=true/, host)
     }
   })
 })

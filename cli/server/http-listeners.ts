@@ -1,21 +1,15 @@
 /** Opens a node's HTTP addresses: `http.address`, and those that serve only monitoring. */
+
 import { lookup } from 'node:dns/promises'
-import { type Address, hostPort } from '../../base/address.ts'
-import { messageOf, UserError } from '../../base/errors.ts'
+import { type Address, hostPort, isLoopback, isLoopbackHost } from '../../base/address.ts'
+import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { TlsListeners } from '../../base/real/tls.ts'
 import { checkSchemaSources } from '../../http/decoder/schema-sources.ts'
 import { RegistrySite } from '../../http/registry/site.ts'
-import {
-  acceptedHosts,
-  anonymousFeatures,
-  isLoopback,
-  isLoopbackHost,
-  isProtected,
-  isSecured,
-  monitoringScope,
-} from '../../http/server/exposure.ts'
+import { acceptedHosts, type Scope } from '../../http/server/exposure.ts'
 import { HttpServer } from '../../http/server/server.ts'
+import { monitoredListeners, nodeSecurity } from '../../kafka/config/node-security.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
 
 const MONITORING = 'http.monitoring.address'
@@ -31,7 +25,6 @@ export async function listenForHttp(
   const main = settings.httpAddress
   if (main === undefined) return undefined
   checkSchemaSources(settings)
-  checkExposure(settings, main, logger)
   const admin = new HttpServer(logger, acceptedHosts(settings))
   if (tls !== undefined) admin.useTls(tls)
   try {
@@ -52,17 +45,6 @@ export async function listenForRegistry(
   const address = settings.address(REGISTRY)
   if (address === undefined) return undefined
   const isLocal = isLoopbackHost(address.host)
-  const hasLogin = settings.boolean('http.login')
-  if (isSecured(settings) && !hasLogin) {
-    throw new UserError(`${REGISTRY} needs http.login=true, because Kafka clients are secured`)
-  }
-  const isPlain = settings.text('http.tls') === 'none' && !settings.boolean('http.insecure')
-  if (hasLogin && !isLocal && isPlain) {
-    throw new UserError(
-      `${REGISTRY} ${hostPort(address)} would receive passwords in the clear; set http.tls, ` +
-        'or set http.insecure=true on a trusted network',
-    )
-  }
   const site = new RegistrySite(logger)
   // Other machines use names that the node cannot know, such as that of a Kubernetes service.
   const server = new HttpServer(logger, isLocal ? acceptedHosts(settings) : 'any', undefined, site)
@@ -77,7 +59,7 @@ async function listenOnAll(
   settings: Settings,
   logger: Logger,
 ): Promise<void> {
-  const scope = monitoringScope(settings)
+  const scope = nodeSecurity(settings).hasRemoteMetrics ? 'metrics' : 'probes'
   const addresses = await monitoringAddresses(settings)
   // A wildcard cannot share its port with another socket, so its socket serves both addresses.
   const shared = addresses.find(({ host, port }) => WILDCARDS.includes(host) && port === main.port)
@@ -86,7 +68,10 @@ async function listenOnAll(
     try {
       await admin.listen(address.host, address.port, {
         setting: MONITORING,
-        scopeAt: (localIp) => (address === shared && localIp === mainIp ? 'all' : scope),
+        scopeAt(localIp): Scope {
+          if (address === shared && localIp === mainIp) return 'all'
+          return isLoopback(localIp) ? 'metrics' : scope
+        },
       })
     } catch (error) {
       // An address that nobody asked for must not keep the node from starting.
@@ -110,15 +95,15 @@ async function listenOnAll(
   for (const address of addresses) await listenForMonitoring(address)
 }
 
-/** By default, a node can be monitored from wherever its listeners can be reached. */
+/** By default, a node can be monitored from wherever its clients can reach it. */
 export async function monitoringAddresses(settings: Settings): Promise<Address[]> {
   if (settings.text(MONITORING) !== 'auto') {
     const address = settings.address(MONITORING)
     return address === undefined ? [] : [address]
   }
   const port = settings.httpAddress?.port
-  if (port === undefined || settings.isSet('http.address')) return []
-  const listeners = [...settings.clientListeners, settings.controllerListener ?? []].flat()
+  if (port === undefined) return []
+  const listeners = monitoredListeners(settings)
   const hosts = new Set(await Promise.all(listeners.map(({ host }) => resolved(host))))
   const wildcard = WILDCARDS.find((host) => hosts.has(host))
   if (wildcard !== undefined) return [{ host: wildcard, port }]
@@ -131,53 +116,5 @@ async function resolved(host: string): Promise<string> {
   return lookup(host).then(
     ({ address }) => address,
     () => host,
-  )
-}
-
-/** Throws UserError if the console and the API would be exposed without `http.insecure`. */
-function checkExposure(settings: Settings, address: Address, logger: Logger): void {
-  const { host, port } = address
-  const hasLogin = settings.boolean('http.login')
-  if (!isProtected(settings) && !isLoopbackHost(host)) {
-    if (!settings.boolean('http.insecure')) {
-      throw new UserError(
-        `http.address ${hostPort(address)} is reachable from other machines, but HTTP is not ` +
-          `both encrypted and authenticated. To offer only metrics and probes there, set ` +
-          `${MONITORING} instead. To offer the console too, set http.tls=node and ` +
-          'http.login=true, or set http.insecure=true on a trusted network',
-      )
-    }
-    if (hasLogin) {
-      logger.warn('HTTP endpoints are not encrypted, so passwords can be intercepted', {
-        event: 'http.unencrypted',
-        host,
-        port,
-      })
-    } else {
-      logger.warn('HTTP endpoints are reachable from other machines without authentication', {
-        event: 'http.unauthenticated',
-        host,
-        port,
-      })
-    }
-  }
-  if (isSecured(settings) && !hasLogin) {
-    logger.warn('HTTP endpoints bypass authentication and ACLs; set http.login=true', {
-      event: 'http.login_disabled',
-      host,
-      port,
-    })
-  }
-}
-
-/** A proxy on the node's machine can pass for a local user, so this access is for development. */
-export function warnOfAnonymousAccess(settings: Settings, logger: Logger): void {
-  const features = anonymousFeatures(settings)
-  if (features.length === 0) return
-  const lines = features.map((feature) => `http.${feature}=false`).join(' and ')
-  logger.warn(
-    'Anyone who reaches http.address, also through a local proxy, can use the console without ' +
-      `logging in; set http.login=true, or ${lines}`,
-    { event: 'http.anonymous_access', features },
   )
 }

@@ -7,6 +7,7 @@ import type { Logger } from '../../base/logger.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { CutList, CutRpc } from '../../base/real/cut-rpc.ts'
 import { hasHungOperations } from '../../base/real/directory-store.ts'
+import { RealDisk } from '../../base/real/disk.ts'
 import { PrometheusMetrics } from '../../base/real/exposition.ts'
 import { heapLimitBytes, watchHeap } from '../../base/real/heap-limit.ts'
 import { standardLogOutput } from '../../base/real/log-output.ts'
@@ -28,9 +29,10 @@ import { lineOf } from '../output.ts'
 import { watchForBlocking } from './block-watch.ts'
 import { devChannel } from './dev-channel.ts'
 import { endsOnHangup } from './hangup.ts'
-import { listenForHttp, listenForRegistry, warnOfAnonymousAccess } from './http-listeners.ts'
+import { listenForHttp, listenForRegistry } from './http-listeners.ts'
 import { withOwner } from './resource-holder.ts'
 import { expectNodeJs } from './runtime.ts'
+import { securityProblems } from './security-check.ts'
 import { cutsFileOf, type Launch, settingsOfLaunch } from './settings-file.ts'
 import { withStorageHint } from './storage-errors.ts'
 import { SystemdNotice } from './systemd.ts'
@@ -69,6 +71,8 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   if (!endsOnHangup()) process.on('SIGHUP', () => {})
   const { file, profile } = options
   const settings = settingsOfLaunch(options)
+  const problems = securityProblems(settings, new RealDisk())
+  if (problems.length > 0) throw new UserError(problems.join('\n  '))
   const metrics = new PrometheusMetrics(realClock, { hasProcess: true })
   const logger = realLogger({ level: options.level })
   logOpenFileLimit(logger)
@@ -114,7 +118,6 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   if (admin !== undefined) {
     drainToken?.write(admin.port, logger)
     admin.attach(api)
-    if (profile !== 'dev') warnOfAnonymousAccess(settings, logger)
   }
   const where = node.endpoints.map((one) => `${one.name}://${one.host}:${one.port}`).join(', ')
   const data = settings.logDirectories.map((directory) => resolve(directory)).join(', ')

@@ -6,6 +6,7 @@ import type { Logger } from '../../base/logger.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { RealNetwork } from '../../base/real/network.ts'
 import { TlsListeners } from '../../base/real/tls.ts'
+import { nodeSecurity } from '../../kafka/config/node-security.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
 import {
   type ClientCertificates,
@@ -23,7 +24,7 @@ export interface Transports {
   readonly rpc: GrpcRpc
   /** Undefined if no client listener uses TLS. */
   readonly network: RealNetwork | undefined
-  /** Undefined unless `http.tls` is `node`. */
+  /** Undefined unless the node serves HTTPS. */
   readonly httpTls: TlsListeners | undefined
   /** Returns when the first of this node's certificates expires, or undefined if it has none. */
   certificateEndsMs(): number | undefined
@@ -38,7 +39,6 @@ interface TlsFailures {
 
 /** The name of the HTTP port in messages. */
 const HTTP = 'http.address'
-const LOOPBACK: readonly string[] = ['127.0.0.1', 'localhost', '::1']
 
 /**
  * Each listener reloads its certificates independently, so that an invalid file of one listener
@@ -93,7 +93,11 @@ export function transportsOf(settings: Settings, logger: Logger): Transports {
     ...(nodes && { certificates: nodes }),
     ...(controller !== undefined && { versions: versionsOf(settings.forListener(controller)) }),
   })
-  if (nodes === undefined || takesPlain) checkPlainLinks(settings, logger)
+  if (nodes !== undefined && takesPlain) {
+    logger.warn('Plaintext is allowed between nodes, so any peer can impersonate a node', {
+      event: 'tls.plaintext_between_nodes',
+    })
+  }
   for (const reloader of reloaders) reloader.start()
   return {
     rpc,
@@ -121,7 +125,7 @@ export function certificatesOf(
 
 const hasHttpTls = (settings: Settings) =>
   (settings.httpAddress ?? settings.address('schema.registry.address')) !== undefined &&
-  settings.text('http.tls') === 'node'
+  nodeSecurity(settings).httpTls === 'node'
 
 const firstExpiry = (all: readonly Expiring[]) =>
   Math.min(...all.map((one) => one.expiryAt(realClock.nowMs())))
@@ -181,23 +185,5 @@ function listenersWith(
         reason,
       })
     },
-  })
-}
-
-/** A peer posing as a node has full access, so authorization requires TLS between nodes. */
-function checkPlainLinks(settings: Settings, logger: Logger): void {
-  const host = settings.controllerListener?.host ?? 'localhost'
-  if (LOOPBACK.includes(host)) return
-  const hasAuthorizer = settings.text('authorizer.class.name').trim() !== ''
-  if (hasAuthorizer && !settings.boolean('ssl.links.optional')) {
-    throw new UserError(
-      'authorization requires TLS between nodes; map the controller listener to SSL in ' +
-        'listener.security.protocol.map, and set ssl.links.optional=true until all nodes have ' +
-        'certificates',
-    )
-  }
-  logger.warn('Plaintext is allowed between nodes, so any peer can impersonate a node', {
-    event: 'tls.plaintext_between_nodes',
-    host,
   })
 }

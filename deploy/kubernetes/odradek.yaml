@@ -54,7 +54,6 @@ data:
     listener.security.protocol.map=PLAINTEXT:PLAINTEXT,EXTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT
     log.dirs=/var/lib/odradek/data
     http.address=:9644
-    http.insecure=true
   configure.sh: |
     set -eu
     number="${HOSTNAME##*-}"

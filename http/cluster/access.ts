@@ -14,8 +14,7 @@ import type { QuotaEntity } from '../../libraries/client/admin/types.ts'
 import { listUsers } from '../../libraries/client/admin/users.ts'
 import type { AccessDecision, Acl, Quota, User } from '../api/access.ts'
 import type { RequestOf } from '../api/routes.ts'
-import { expectPermission, HttpError, invalidRequest } from '../server/errors.ts'
-import { isSecured } from '../server/exposure.ts'
+import { expectPermission, invalidRequest } from '../server/errors.ts'
 import type { ApiContext, Handlers } from '../server/handlers.ts'
 import { adminRequests } from './admin-requests.ts'
 import { type Paging, pageOf, searchFor } from './lists.ts'
@@ -23,7 +22,6 @@ import type { UserCluster } from './user-cluster.ts'
 
 export const ACCESS_HANDLERS: Handlers = {
   async users(request, { cluster }) {
-    expectVisible(cluster)
     const all = await listUsers(adminRequests(cluster))
     const authorizer = cluster.node.member.authorizer?.current()
     const isWanted = searchFor(request)
@@ -44,7 +42,6 @@ export const ACCESS_HANDLERS: Handlers = {
   },
 
   acls(request, { cluster }) {
-    expectVisible(cluster)
     expectPermission(cluster.permissions, 'describe', 'cluster')
     const acls = [...cluster.image.acls.values()].map(aclOf).filter(aclSearch(request, cluster))
     const nameOf = (acl: Acl) => [acl.principal, acl.resource, acl.name, acl.operation].join('\n')
@@ -53,7 +50,6 @@ export const ACCESS_HANDLERS: Handlers = {
   },
 
   async quotas(request, { cluster }) {
-    expectVisible(cluster)
     const all = await listQuotas(adminRequests(cluster))
     const nameOf = ({ entity }: Quota) =>
       entity.map((one) => `${one.type}=${one.name ?? ''}`).join()
@@ -72,13 +68,6 @@ export const ACCESS_HANDLERS: Handlers = {
   },
 
   explainAccess,
-}
-
-/** Throws HttpError if the cluster is secured but HTTP needs no login. */
-function expectVisible({ node: { settings } }: UserCluster): void {
-  if (settings.boolean('http.login') || !isSecured(settings)) return
-  const message = 'Users, ACLs and quotas of a secured cluster are shown only with http.login=true.'
-  throw new HttpError(403, 'FEATURE_DISABLED', message)
 }
 
 /**
@@ -114,7 +103,6 @@ const aclOf = (acl: StoredAcl): Acl => aclWords(acl) as Acl
 /** Users may ask about their own requests, but only those who may list ACLs see the ACL itself. */
 function explainAccess(request: RequestOf<'explainAccess'>, context: ApiContext): AccessDecision {
   const { user, permissions, node } = context.cluster
-  expectVisible(context.cluster)
   const { principal = user.principal, operation, resource } = request
   const host = request.host === undefined ? user.host : normalAddress(request.host)
   const name = resource === 'cluster' ? CLUSTER_NAME : request.name
@@ -128,7 +116,7 @@ function explainAccess(request: RequestOf<'explainAccess'>, context: ApiContext)
     ?.current()
     .explain({ principal, host }, OPERATIONS[operation], RESOURCES[resource], name)
   if (verdict === undefined) {
-    const explanation = 'Every request is allowed, because authorizer.class.name is not set.'
+    const explanation = 'Every request is allowed, because no client authenticates.'
     return { isAllowed: true, basis: 'no-authorizer', explanation, acl: null, command: null }
   }
   const { isAllowed, basis, acl } = verdict
@@ -144,7 +132,7 @@ function explainAccess(request: RequestOf<'explainAccess'>, context: ApiContext)
 
 function explanationOf({ basis }: Verdict, principal: string): string {
   return {
-    'super-user': `${principal} is in super.users, so ACLs do not apply.`,
+    'super-user': `${principal} is a super user, so ACLs do not apply.`,
     'deny-acl': 'An ACL denies this request. A deny ACL overrides every allow ACL.',
     'allow-acl': 'An ACL allows this request, and none denies it.',
     'no-acl': 'The resource has no ACLs, and allow.everyone.if.no.acl.found is true.',

@@ -866,14 +866,14 @@ describe('console', () => {
 
   it('explains what is disabled on a public address without login and TLS', async () => {
     // The node listens on loopback, whatever this setting says.
-    const open = await startApiCluster(1, { 'http.address': '0.0.0.0:0', 'http.insecure': 'true' })
+    const open = await startApiCluster(1, { 'http.address': '0.0.0.0:0' })
     try {
       await open.client().topic('orders', { allowAutoTopicCreation: true })
       tab = await Tab.open(browser, `${open.nodes[0]!.url}/`)
       await tab.visit('')
       await tab.sees('1 of 1')
       await tab.follow('orders')
-      await tab.sees(/Records are hidden because.*other machines.*http\.login=true and TLS/)
+      await tab.sees(/Records are hidden because.*other machines.*authenticates and TLS/)
       await tab.assertAccessible()
       await tab.press('Produce')
       await tab.sees(/Changes are disabled because/)

@@ -31,7 +31,6 @@ describe('http/records/queues: dead letters under ACLs', () => {
       'sasl.first.users': users.join(),
       'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
       'super.users': 'User:admin',
-      'http.login': 'true',
       'offsets.topic.num.partitions': '1',
       'share.coordinator.state.topic.num.partitions': '1',
     })

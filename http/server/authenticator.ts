@@ -1,6 +1,8 @@
 /** Checks the passwords and tokens of HTTP requests, which are the same as for Kafka clients. */
+
 import { type Clock, delay } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
+import { ANONYMOUS, RESERVED_NAME } from '../../base/security/acls.ts'
 import { PasswordChecks, PlainExchange } from '../../base/security/plain.ts'
 import { TokenRejected, type TokenVerifier } from '../../base/security/tokens.ts'
 import type { UsersPort } from '../../kafka/control.ts'
@@ -72,13 +74,15 @@ export class Authenticator {
     const user = credentials !== undefined && 'user' in credentials ? credentials.user : ''
     const address = `${remote} ${forwardedFor}`
     const attempt = { user: user.slice(0, USER_LENGTH_MAX), address, device }
-    const found = await (credentials !== undefined && 'user' in credentials
+    const checked = await (credentials !== undefined && 'user' in credentials
       ? this.#tryPassword(credentials, attempt, origin)
       : this.#checkToken(credentials?.token).then((result) => {
           // A token cannot be guessed, so a valid one is accepted whatever others have sent.
           if (!('principal' in result)) this.#expectAllowance(attempt)
           return this.#count(result, attempt)
         }))
+    const isReserved = 'principal' in checked && checked.principal === ANONYMOUS
+    const found: Identity | Failure = isReserved ? { reason: RESERVED_NAME } : checked
     if ('principal' in found) return found
     this.#deps.logger.warn('HTTP authentication failed', {
       event: 'http.authentication_failed',

@@ -2,10 +2,13 @@
  * Decides who sent a request and which features it may use. It also serves the session routes.
  * The ACLs of topics and groups are checked later, by the nodes that hold the data.
  */
+
 import type { IncomingMessage } from 'node:http'
+import { isLoopback } from '../../base/address.ts'
 import type { Subject } from '../../base/security/authorizer.ts'
 import type { World } from '../../base/world.ts'
-import { ALLOW_ALL, ANONYMOUS, type ClientPermissions } from '../../kafka/client-permissions.ts'
+import { ANONYMOUS, type ClientPermissions } from '../../kafka/client-permissions.ts'
+import { nodeSecurity } from '../../kafka/config/node-security.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
 import { VERSION } from '../../node/version.ts'
 import { CLUSTER_HEADER, REQUEST_HEADER } from '../api/common.ts'
@@ -27,8 +30,6 @@ import {
   disabled,
   ENABLED,
   hostNames,
-  isLoopback,
-  isSecured,
   isUnderTls,
   protectsDrain,
 } from './exposure.ts'
@@ -66,6 +67,7 @@ export interface SessionResult {
 const NOBODY: Identity = { principal: ANONYMOUS, isCurrent: () => true }
 const DRAIN_TOKEN_HOLDER: Identity = { principal: 'DrainToken', isCurrent: () => true }
 const FAULTS_DENIED = disabled('Injecting faults requires the Alter permission on the cluster.')
+const NO_LOGIN = disabled('There is no login, because no client listener authenticates.')
 const DEVICE_ID_BYTES = 18
 const DEVICE_LIFETIME_SECONDS = 90 * 86_400
 
@@ -84,12 +86,14 @@ export function expectNoBrowser({ headers }: IncomingMessage): void {
 export class Gatekeeper {
   readonly #deps: GatekeeperDeps
   readonly #sessions: Sessions
+  readonly #requiresLogin: boolean
   /** Browsers share cookies between the ports of a host, so each node has its own name. */
   readonly #cookieName: string
 
   constructor(deps: GatekeeperDeps) {
     const { world, settings } = deps
     this.#deps = deps
+    this.#requiresLogin = nodeSecurity(settings).requiresLogin
     this.#sessions = new Sessions({ ...world, idleMs: settings.number('http.session.idle.ms') })
     this.#cookieName = `odradek_${settings.nodeId}_${settings.httpAddress?.port ?? 0}`
   }
@@ -140,9 +144,7 @@ export class Gatekeeper {
     }
     const { principal, isCurrent } = identity
     const user = { principal, host: addressOf(request) }
-    // Without a login, a secured node still serves its scrapers and the tools on its own machine.
-    const isTrusted = identity === NOBODY && !this.#isProxied(request, route)
-    const permissions = isTrusted ? ALLOW_ALL : this.#deps.permissionsOf(user)
+    const permissions = this.#deps.permissionsOf(user)
     if (route.isLocal && !isDrain) expectPermission(permissions, 'describe', 'cluster')
     const name = identity === NOBODY ? `${user.host} ${forwardedFor(request) ?? ''}` : principal
     // Scrapes and drains never wait for the other requests of their user.
@@ -153,7 +155,7 @@ export class Gatekeeper {
   /** Returns a client of the schema registry, which has no sessions. Throws HttpError. */
   async admitClient(request: IncomingMessage): Promise<Pick<Caller, 'user' | 'account'>> {
     expectNoBrowser(request)
-    const requiresLogin = this.#deps.settings.boolean('http.login')
+    const requiresLogin = this.#requiresLogin
     const identity = requiresLogin ? await this.#checkHeader(request) : NOBODY
     if (identity === undefined) throw this.#challenge()
     const user = { principal: identity.principal, host: addressOf(request) }
@@ -166,19 +168,9 @@ export class Gatekeeper {
     return error
   }
 
-  /** Scrapers also connect directly under `http.tls=proxy`, and `http.insecure` admits them all. */
-  #isProxied(request: IncomingMessage, { scope }: Route): boolean {
-    const { settings } = this.#deps
-    if (scope !== 'metrics') {
-      return settings.text('http.tls') === 'proxy' || proxySign(request) !== undefined
-    }
-    const isOpen = settings.boolean('http.insecure') || !this.#deps.isRestricted(ANONYMOUS)
-    return !isOpen && proxySign(request, { allowsAnyName: true }) !== undefined
-  }
-
   /** Returns undefined if login is required and the request has no credentials or session. */
   async #identify(request: IncomingMessage): Promise<Identity | undefined> {
-    if (!this.#deps.settings.boolean('http.login')) return NOBODY
+    if (!this.#requiresLogin) return NOBODY
     // The session comes first, because a proxy may forward an Authorization header of its own.
     const id = cookieOf(request, this.#cookieName) ?? ''
     const identity = this.#sessions.use(id)
@@ -258,7 +250,7 @@ export class Gatekeeper {
 
   logOut(request: IncomingMessage): SessionResult {
     this.#sessions.close(cookieOf(request, this.#cookieName) ?? '')
-    const identity = this.#deps.settings.boolean('http.login') ? undefined : NOBODY
+    const identity = this.#requiresLogin ? undefined : NOBODY
     const cookies = [`${this.#cookie(request, this.#cookieName, '')}; Max-Age=0`]
     return { session: this.#describe(request, identity), cookies }
   }
@@ -277,7 +269,7 @@ export class Gatekeeper {
       capabilities.faults.isEnabled &&
       user !== undefined &&
       !permissionsOf(user).allows('alter', 'cluster')
-    const requiresLogin = settings.boolean('http.login')
+    const requiresLogin = this.#requiresLogin
     const loginMethods: Session['loginMethods'][number][] = requiresLogin ? ['password'] : []
     if (requiresLogin && authenticator().acceptsTokens) loginMethods.push('token')
     return {
@@ -295,7 +287,7 @@ export class Gatekeeper {
   #capabilities(request: IncomingMessage): Session['capabilities'] {
     const { settings, hasFaults } = this.#deps
     return {
-      login: loginCapability(settings),
+      login: this.#requiresLogin ? ENABLED : NO_LOGIN,
       records: capabilityOf('records', settings, arrivalOf(request)),
       changes: capabilityOf('changes', settings, arrivalOf(request)),
       faults: hasFaults ? ENABLED : disabled('Faults can be injected only under `odradek dev`.'),
@@ -321,12 +313,6 @@ function cookieOf({ headers }: IncomingMessage, name: string): string | undefine
 
 function expectEnabled({ isEnabled, reason }: Capability): void {
   if (!isEnabled) throw new HttpError(403, 'FEATURE_DISABLED', reason ?? '')
-}
-
-function loginCapability(settings: Settings): Capability {
-  if (settings.boolean('http.login')) return ENABLED
-  const effect = isSecured(settings) ? `, so requests run as ${ANONYMOUS}` : ''
-  return disabled(`Login is disabled${effect}. Set http.login=true to enable it.`)
 }
 
 function credentialsOf({ username, password, token }: RequestOf<'login'>): Credentials {

@@ -1,10 +1,10 @@
 /** Reads an HTTP request: who sent it, which route it matches, and the route's request object. */
 import type { IncomingMessage } from 'node:http'
+import { isLoopback, isLoopbackHost } from '../../base/address.ts'
 import { ROUTES, type Route, type RouteName, urlPathOf } from '../api/routes.ts'
 import { fitsShape } from './body-shape.ts'
 import { HEADER_BYTES_MAX } from './connections.ts'
 import { HttpError, invalidRequest } from './errors.ts'
-import { isLoopback, isLoopbackHost } from './exposure.ts'
 import { fromText, isObject, violation } from './validation.ts'
 
 /** Enough for a record of 1 MiB in hex. */

@@ -34,7 +34,6 @@ describe('http/server: a cluster with users and ACLs', () => {
       'authorizer.class.name': AUTHORIZER,
       'super.users': 'User:admin',
       'connection.failed.authentication.delay.ms': '0',
-      'http.login': 'true',
       'group.initial.rebalance.delay.ms': '0',
       'offsets.topic.num.partitions': '2',
       'transaction.state.log.num.partitions': '2',
@@ -240,14 +239,14 @@ describe('http/server: a cluster with users and ACLs', () => {
 })
 
 describe('http/server/exposure', () => {
-  const OPEN = { 'http.address': '0.0.0.0:9644', 'http.insecure': 'true' }
-  const LOGIN = { 'http.login': 'true' }
+  const OPEN = { 'http.address': '0.0.0.0:9644' }
+  const LOGIN = { listeners: 'SASL_PLAINTEXT://:0', 'sasl.enabled.mechanisms': 'PLAIN' }
   const CASES: readonly [isEnabled: boolean, flags: object, arrival?: object][] = [
     [true, {}],
     [true, LOGIN],
     [false, {}, { proxySign: 'it uses HTTP/1.0' }],
     [false, { 'http.tls': 'proxy' }],
-    [false, { 'authorizer.class.name': AUTHORIZER }],
+    [true, { 'authorizer.class.name': AUTHORIZER }],
     [false, { 'http.records': 'false' }],
     [false, OPEN],
     [false, OPEN, { isEncrypted: true }],

@@ -10,7 +10,7 @@ import { SILENT } from '../../base/logger.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { realRandom } from '../../base/real/random.ts'
 import { until } from '../../base/testing/until.ts'
-import { ALLOW_ALL } from '../../kafka/client-permissions.ts'
+import { ALLOW_ALL, ANONYMOUS } from '../../kafka/client-permissions.ts'
 import { nodeSettings } from '../../kafka/config/testing/node-settings.ts'
 import { ROUTES, type Route, urlPathOf } from '../api/routes.ts'
 import type { Authenticator } from './authenticator.ts'
@@ -67,7 +67,10 @@ class TestApi implements Api {
       isRestricted: () => 'authorizer.class.name' in flags,
       drainToken,
       authenticator: () => ({ logIn }) as unknown as Authenticator,
-      permissionsOf: ({ principal }) => ({ ...ALLOW_ALL, check: () => principal === 'User:root' }),
+      permissionsOf: ({ principal }) => {
+        const isOpen = principal === ANONYMOUS && !('authorizer.class.name' in flags)
+        return { ...ALLOW_ALL, check: () => isOpen || principal === 'User:root' }
+      },
     })
   }
 
@@ -81,7 +84,7 @@ class TestApi implements Api {
   close() {}
 }
 
-const LOGIN = { 'http.login': 'true' }
+const LOGIN = { listeners: 'SASL_PLAINTEXT://:0', 'sasl.enabled.mechanisms': 'PLAIN' }
 const ALL_ROUTES: readonly Route[] = Object.values(ROUTES)
 const lineOf = (route: Route) => `${route.method} ${urlPathOf(route).replace(/\{\w+\}/g, '0')}`
 
@@ -354,11 +357,11 @@ describe('http/server/server', () => {
     }
   })
 
-  it('applies ACLs to anonymous scrapes through a proxy, but not to direct ones', async () => {
+  it('applies ACLs to anonymous scrapes, direct or through a proxy', async () => {
     const authorizer = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'
     server.attach(new TestApi({ 'authorizer.class.name': authorizer }))
     for (const line of ['GET /metrics', 'GET /metrics/kafka']) {
-      assert.equal((await ask(line, `Host: node9.example:${port}`)).status, 200)
+      assert.equal((await ask(line, `Host: node9.example:${port}`)).status, 403)
       assert.equal((await ask(line, 'Host: localhost:1')).status, 403)
       assert.equal((await withHeaders(line, 'X-Forwarded-For: 192.0.2.1')).status, 403)
     }

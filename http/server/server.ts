@@ -8,14 +8,20 @@
  */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { type AddressInfo, isIP } from 'node:net'
-import { type Address, hostPort, listenError, TakenPortError } from '../../base/address.ts'
+import {
+  type Address,
+  hostPort,
+  isLoopback,
+  listenError,
+  TakenPortError,
+} from '../../base/address.ts'
 import { UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { TlsListeners } from '../../base/real/tls.ts'
 import { Connections, createBoundedServer, REQUEST_TIMEOUT_MS } from './connections.ts'
 import { acceptTls } from './dual-protocol.ts'
 import { HttpError } from './errors.ts'
-import { isLoopback, type Scope } from './exposure.ts'
+import type { Scope } from './exposure.ts'
 import { tooMany } from './fair-shares.ts'
 import { addressOf, forwardedFor, isEncrypted, pathOf } from './requests.ts'
 import { type Api, Router } from './router.ts'
@@ -48,8 +54,7 @@ const MONITORING_ONLY =
   'this address serves only /metrics, /metrics/*, /livez and /readyz; the console and the ' +
   "API are served at the node's http.address"
 const METRICS_PROTECTED =
-  'this node is secured, so other machines can read its metrics only with http.login=true and ' +
-  'http.tls=node, or with http.insecure=true on a trusted network'
+  'metrics need a login, so other machines can read them only under TLS; set http.tls=node'
 
 export class HttpServer {
   readonly #logger: Logger

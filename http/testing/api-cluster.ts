@@ -39,6 +39,7 @@ export interface ApiCluster {
 export async function startApiCluster(
   count: number,
   settings: Readonly<Record<string, string>> = {},
+  { hasSaslListener = false } = {},
 ): Promise<ApiCluster> {
   const directory = mkdtempSync(join(tmpdir(), 'odradek-api-'))
   const log: Record<string, unknown>[] = []
@@ -47,13 +48,16 @@ export async function startApiCluster(
   const ports = await freePorts(count)
   const kafkaPorts = await freePorts(count)
   const voters = ports.slice(0, VOTERS_MAX).map((port, at) => `${at + 1}@127.0.0.1:${port}`)
+  // A further listener that authenticates makes HTTP need a login.
+  const sasl = hasSaslListener ? 'SASL_PLAINTEXT://127.0.0.1:0,' : ''
   const worldOf = () => realWorld({ logger, rpc: new GrpcRpc({ clock: realClock }) })
   const nodes = await Promise.all(
     ports.map((port, at) =>
       startNode(worldOf(), {
         'node.id': String(at + 1),
         'process.roles': at < VOTERS_MAX ? 'broker,controller' : 'broker',
-        listeners: `PLAINTEXT://127.0.0.1:${kafkaPorts[at]},CONTROLLER://127.0.0.1:${port}`,
+        listeners: `PLAINTEXT://127.0.0.1:${kafkaPorts[at]},${sasl}CONTROLLER://127.0.0.1:${port}`,
+        ...(hasSaslListener && { 'sasl.enabled.mechanisms': 'SCRAM-SHA-512' }),
         'controller.quorum.voters': voters.join(),
         'log.dirs': join(directory, String(at + 1)),
         'flush.policy': 'none',

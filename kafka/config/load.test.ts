@@ -71,7 +71,9 @@ describe('kafka/config/load', () => {
 
   it('needs no more than a node id', () => {
     const settings = load('')
-    assert.deepEqual(settings.clientListeners, [{ name: 'PLAINTEXT', host: '', port: 9092 }])
+    assert.deepEqual(settings.clientListeners, [
+      { name: 'PLAINTEXT', host: '127.0.0.1', port: 9092 },
+    ])
     assert.equal(settings.controllerListener, undefined)
     assert.deepEqual(settings.logDirectories, ['.odradek'])
     assert.equal(settings.metadataDirectory, '.odradek')

@@ -72,9 +72,13 @@ export function unknownNameReason(name: string): string | undefined {
   return `this is an environment variable name; in a file, use ${settingName(variable[1]!)}`
 }
 
+/** Whether the security rules have replaced a setting. `nodeSecurity` decides if it is harmless. */
+export const isRemovedSwitch = (name: string): boolean =>
+  name === 'http.login' || name === 'http.insecure'
+
 /** Whether an unknown setting is too important to be ignored. */
 export const isUnsafeToIgnore = (name: string, value: string): boolean =>
-  value.trim() !== '' && UNSAFE_TO_IGNORE.test(name)
+  value.trim() !== '' && (UNSAFE_TO_IGNORE.test(name) || isRemovedSwitch(name))
 
 export const isKubernetesServiceVariable = (variable: string, value: string): boolean =>
   KUBERNETES_SERVICE.test(variable) || /^(tcp|udp):\/\//.test(value)

@@ -3,10 +3,10 @@
  * its operator believed it to be secured.
  */
 import { UserError } from '../../base/errors.ts'
-import type { AuthorizerOptions } from '../../base/security/authorizer.ts'
 import { checkKeysUrl, isFileUrl } from '../../base/security/issuer-keys.ts'
 import { isMechanism, MECHANISMS } from '../../base/security/mechanisms.ts'
 import { principalRules } from '../../base/security/principal-rules.ts'
+import { firstUsersOf } from './first-users.ts'
 import { parseJaas } from './jaas.ts'
 import {
   ALTERNATIVE_SOURCES,
@@ -95,33 +95,31 @@ export function whyNotDynamic(
 /** The Kafka authorizer whose semantics Odradek implements. */
 export const AUTHORIZER = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'
 
-/** Returns the authorizer options, or undefined if authorization is disabled. Throws UserError. */
-export function authorizerOptionsOf(
-  settings: Pick<SettingValues, 'text' | 'boolean' | 'isSet'>,
-): AuthorizerOptions | undefined {
+/** Returns the principals in `super.users`. */
+export function superUsersIn(settings: Pick<SettingValues, 'text'>): string[] {
+  const users = settings.text('super.users').split(';')
+  return users.map((user) => user.trim()).filter((user) => user !== '')
+}
+
+/** `isPlaintext` is true if no listener has any security. */
+function checkAuthorizer(settings: SettingValues, isPlaintext: boolean): void {
   const name = settings.text('authorizer.class.name').trim()
-  if (name === '') {
-    const idle = ['super.users', 'allow.everyone.if.no.acl.found'].find((one) =>
-      settings.isSet(one),
-    )
-    if (idle === undefined) return undefined
+  if (name !== '' && name !== AUTHORIZER) {
+    throw new UserError(`authorizer.class.name: Java classes cannot be loaded; use ${AUTHORIZER}`)
+  }
+  const idle = ['super.users', 'allow.everyone.if.no.acl.found'].find((one) => settings.isSet(one))
+  if (name === '' && isPlaintext && idle !== undefined) {
     throw new UserError(
       `${idle} has no effect while authorization is disabled; set ` +
         `authorizer.class.name=${AUTHORIZER}, or remove it`,
     )
   }
-  if (name !== AUTHORIZER) {
-    throw new UserError(`authorizer.class.name: Java classes cannot be loaded; use ${AUTHORIZER}`)
-  }
-  const users = settings.text('super.users').split(';')
-  const superUsers = new Set(users.map((user) => user.trim()).filter((user) => user !== ''))
-  const odd = [...superUsers].find((user) => !/^[^:]+:./.test(user))
+  const odd = superUsersIn(settings).find((user) => !/^[^:]+:./.test(user))
   if (odd !== undefined) {
     throw new UserError(
       `super.users: invalid principal '${odd}'; use TYPE:NAME, such as User:${odd}`,
     )
   }
-  return { superUsers, allowsWithoutAcl: settings.boolean('allow.everyone.if.no.acl.found') }
 }
 
 /**
@@ -136,6 +134,8 @@ export function checkSecurity(
 ): string[] {
   const secured = listeners.filter(({ protocol }) => protocol !== 'PLAINTEXT')
   const notes: string[] = []
+  problems.check(() => checkAuthorizer(settings, secured.length === 0))
+  problems.check(() => firstUsersOf(settings))
   for (const [name, value] of settings.statics) {
     const override = parseOverride(name)
     if (secured.length > 0) {

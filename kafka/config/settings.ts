@@ -23,7 +23,7 @@ import {
 } from './listeners.ts'
 import { storeConfigOf } from './object-store.ts'
 import type { Problems } from './problems.ts'
-import { authorizerOptionsOf, checkSecurity, isReadAtStartup } from './security.ts'
+import { checkSecurity, isReadAtStartup } from './security.ts'
 import { parseValue } from './validators.ts'
 
 type Overrides = ReadonlyMap<string, string>
@@ -71,6 +71,8 @@ export interface SettingsOrigin {
   readonly notes?: readonly string[]
   /** The file from which the settings were read, if any. */
   readonly file?: string | undefined
+  /** The values that were given for the removed switches `http.login` and `http.insecure`. */
+  readonly removed?: Readonly<Record<string, boolean>>
 }
 
 export class Settings {
@@ -282,7 +284,6 @@ export class Settings {
     for (const { name } of listeners)
       problems.check(() => checkProtocol(name, protocols, controllers))
     problems.check(() => checkPorts(listeners))
-    problems.check(() => authorizerOptionsOf(this))
     problems.check(() => storeConfigOf(this))
     const secured = listeners.map(({ name }) => ({
       name,

@@ -19,6 +19,7 @@ import type {
 } from '../../base/network.ts'
 import type { Random } from '../../base/random.ts'
 import { RepeatedLine } from '../../base/repeated-line.ts'
+import { ANONYMOUS } from '../../base/security/acls.ts'
 import type { Subject } from '../../base/security/authorizer.ts'
 import type { Mechanism } from '../../base/security/mechanisms.ts'
 import { PasswordChecks } from '../../base/security/plain.ts'
@@ -264,7 +265,9 @@ export class KafkaServer {
           return this.#accept(listenerName, connection, open)
         }
         const name = certificates.nameOf(certificate)
-        if (name === undefined) return this.#rejectConnection(listenerName, connection, 'denied')
+        if (name === undefined || `User:${name}` === ANONYMOUS) {
+          return this.#rejectConnection(listenerName, connection, 'denied')
+        }
         return this.#accept(listenerName, connection, open, `User:${name}`)
       },
     )

@@ -63,3 +63,32 @@ export class TestAuthority {
     rmSync(this.directory, { recursive: true, force: true })
   }
 }
+
+/**
+ * Returns a function that gives each node of a new cluster the settings for TLS between nodes, and
+ * for a listener named after any protocol. The certificates are inline, so no file is left behind.
+ * They name 127.0.0.1, and the address 10.0.0.ID that nodes have in network namespaces.
+ */
+export function certifiedLinks(
+  clusterId = 'Y2VydGlmaWVkLWxpbmtzMQ',
+): (nodeId: number) => Record<string, string> {
+  const issuer = { name: 'tests', ...makeAuthority(optionsOf('tests', 7300)) }
+  const inline = (pem: string) => pem.trim().replaceAll('\n', ' ')
+  const protocols = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL'].map((one) => `${one}:${one}`)
+  return (nodeId) => {
+    const uris = [identityUri({ clusterId, nodeId })]
+    const names = {
+      hosts: [],
+      addresses: [Buffer.of(127, 0, 0, 1), Buffer.of(10, 0, 0, nodeId)],
+      uris,
+    }
+    const made = makeCertificate({ ...optionsOf(`node ${nodeId}`, 825), names }, issuer)
+    return {
+      'cluster.id': clusterId,
+      'listener.security.protocol.map': `${protocols.join()},CONTROLLER:SSL`,
+      'ssl.keystore.key': inline(made.key),
+      'ssl.keystore.certificate.chain': inline(made.certificate),
+      'ssl.truststore.certificates': inline(issuer.certificate),
+    }
+  }
+}

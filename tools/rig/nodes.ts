@@ -2,12 +2,15 @@
  * Helpers for the operations suites: run the CLI and nodes as real processes, and read their HTTP
  * endpoints and CPU usage.
  */
+
 import { spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { freePorts } from '../../base/testing/free-ports.ts'
 import { PROGRAM } from '../../base/testing/program.ts'
+import { runCommand } from './command.ts'
 
 /** The unit of the CPU counters in /proc. */
 const TICK_MS = 10
@@ -116,4 +119,27 @@ export async function metric(httpPort: number, name: string, labels = ''): Promi
     if (line.includes(labels)) sum += Number(line.slice(line.lastIndexOf(' ') + 1))
   }
   return sum
+}
+
+/** Checks whether a controller listener responds to a plaintext HTTP/2 preface. */
+export function acceptsPlainPeer(host: string, port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect(port, host, () => socket.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'))
+    socket.on('error', () => resolve(false))
+    socket.on('close', () => resolve(false))
+    // Frame type 4 is SETTINGS.
+    socket.on('data', (response: Buffer) => {
+      resolve(response.length > 3 && response[0] === 0 && response[3] === 4)
+      socket.destroy()
+    })
+  })
+}
+
+/** Returns the failed checks of `odradek doctor` that keep the node of this file from starting. */
+export async function complaintsAbout(file: string): Promise<string[]> {
+  const { output } = await runCommand(['doctor', file, '-o', 'json', '--timeout', '200'])
+  const rows = output.replace(/odradek: \d+ of \d+ checks failed/, '')
+  return (JSON.parse(rows) as Record<'check' | 'verdict' | 'says', string>[])
+    .filter(({ check, verdict }) => verdict === 'fail' && ['settings', 'security'].includes(check))
+    .map(({ says }) => says)
 }

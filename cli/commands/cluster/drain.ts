@@ -2,6 +2,7 @@
 
 import { text } from 'node:stream/consumers'
 import type { Command } from 'commander'
+import { isLoopbackHost } from '../../../base/address.ts'
 import { UserError } from '../../../base/errors.ts'
 import {
   DRAIN_HEADER,
@@ -11,7 +12,6 @@ import {
 } from '../../../http/api/node.ts'
 import { ROUTES, urlPathOf } from '../../../http/api/routes.ts'
 import { readDrainToken } from '../../../http/server/drain-token.ts'
-import { isLoopbackHost } from '../../../http/server/exposure.ts'
 import { httpUrlOf } from '../../client/http-address.ts'
 import { HttpClient } from '../../client/http-client.ts'
 import { commandConfigOption, EXIT, timeoutOf } from '../../client/session.ts'

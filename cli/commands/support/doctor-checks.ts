@@ -6,8 +6,8 @@
 import { accessSync, constants, existsSync, statfsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import type { Address } from '../../../base/address.ts'
+import { isLoopbackHost } from '../../../base/address.ts'
 import { spaceOf } from '../../../base/real/disk-space.ts'
-import { isLoopbackHost } from '../../../http/server/exposure.ts'
 import { bindError, connectError } from '../../client/ports.ts'
 
 export type Verdict = 'ok' | 'warn' | 'fail'

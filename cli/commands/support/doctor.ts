@@ -6,6 +6,7 @@
 import { readFileSync, statfsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
+import { isLoopbackHost } from '../../../base/address.ts'
 import { messageOf, UserError } from '../../../base/errors.ts'
 import { SILENT } from '../../../base/logger.ts'
 import { ObjectStoreError } from '../../../base/object-store.ts'
@@ -14,8 +15,9 @@ import { RealDisk } from '../../../base/real/disk.ts'
 import { openObjectStore } from '../../../base/real/object-stores.ts'
 import { realRandom } from '../../../base/real/random.ts'
 import { systemText } from '../../../base/real/system-text.ts'
-import { isLoopbackHost } from '../../../http/server/exposure.ts'
+import { expectNoLostPeers, nodeSecurity } from '../../../kafka/config/node-security.ts'
 import { storeConfigOf } from '../../../kafka/config/object-store.ts'
+import { Problems } from '../../../kafka/config/problems.ts'
 import type { Settings } from '../../../kafka/config/settings.ts'
 import { rejectForeignDirectories } from '../../../kafka/metadata/identity/foreign-directories.ts'
 import { ClientError } from '../../../libraries/client/errors.ts'
@@ -42,6 +44,7 @@ import {
   withLaunchOptions,
 } from '../../server/launch.ts'
 import { hiddenDirectoryText, isHiddenBy } from '../../server/sandbox.ts'
+import { securityProblems } from '../../server/security-check.ts'
 import { withStorageHint } from '../../server/storage-errors.ts'
 import { certificatesOf } from '../../server/transports.ts'
 import {
@@ -146,6 +149,9 @@ async function nodeFindings(
   http: HttpClient,
 ): Promise<Finding[]> {
   const findings = [finding('settings', 'ok', `valid for node ${settings.nodeId}`)]
+  for (const says of securityProblems(settings, new RealDisk())) {
+    findings.push(finding('security', 'fail', says))
+  }
   const directories = new Set([...settings.logDirectories, settings.metadataDirectory])
   for (const directory of directories) {
     const isHidden = unit !== undefined && isHiddenBy(unit, directory)
@@ -156,7 +162,8 @@ async function nodeFindings(
   findings.push(...ownerFindings([...directories]))
   findings.push(...certificateFindings(settings), ...(await storeFindings(settings)))
   const isRunning = async () => (await clockOf(httpOf(settings), http)) !== undefined
-  const internal = settings.controllerListener
+  const isAlone = nodeSecurity(settings).peers === 'nobody'
+  const internal = isAlone ? undefined : settings.controllerListener
   const listeners = [...settings.clientListeners, ...(internal === undefined ? [] : [internal])]
   for (const listener of listeners) {
     if (listener.port > 0) findings.push(await portFinding('listeners', listener, isRunning))
@@ -211,6 +218,14 @@ function ownerFindings(directories: readonly string[]): Finding[] {
   }
 }
 
+/** Only the cluster knows whether it has nodes other than the voters. */
+function peerFindings(settings: Settings, brokers: readonly { brokerId: number }[]): Finding[] {
+  const problems = new Problems()
+  const nodeIds = brokers.map(({ brokerId }) => brokerId)
+  problems.check(() => expectNoLostPeers(settings, nodeIds))
+  return [...problems.messages].map((says) => finding('security', 'fail', says))
+}
+
 function certificateFindings(settings: Settings): Finding[] {
   try {
     const { expiresAtMs } = certificatesOf(settings, (path) => readFileSync(path))
@@ -228,7 +243,7 @@ function httpNodesOf(settings: Settings | undefined, options: DoctorOptions): UR
     const url = httpOf(settings)
     // Probes may use plaintext, but credentials do so only on the loopback interface.
     const isRemote = url !== undefined && !isLoopbackHost(url.hostname)
-    if (isRemote && settings.text('http.tls') === 'node') url.protocol = 'https:'
+    if (isRemote && nodeSecurity(settings).httpTls === 'node') url.protocol = 'https:'
     return [url ?? []].flat()
   }
   return (options.bootstrap ?? DEFAULT_BOOTSTRAP).split(',').flatMap((address) => {
@@ -281,6 +296,7 @@ async function clusterFindings(
       const { brokers, clusterId } = await brokersOf(cluster)
       reachedId = clusterId
       findings.push(finding('cluster', 'ok', `${clusterId} with ${brokers.length} nodes`))
+      if (settings !== undefined) findings.push(...peerFindings(settings, brokers))
       const fenced = brokers.filter((one) => one.isFenced).map((one) => one.brokerId)
       if (fenced.length > 0) {
         const advice = 'check that they are running, and that they can reach the other nodes'

@@ -213,7 +213,8 @@ function Acls() {
       )}
       {acls.data?.isEnabled === false && (
         <Notice tone="info" title="ACLs are not enforced">
-          Every client may do everything. Set <code>authorizer.class.name</code> to enable them.
+          Every client may do everything, because no listener authenticates and{' '}
+          <code>authorizer.class.name</code> is not set.
         </Notice>
       )}
     </List>

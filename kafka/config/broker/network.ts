@@ -19,9 +19,14 @@ export const NETWORK_SETTINGS: readonly Setting[] = [
     null,
     PER_BROKER,
   ).is('The security protocol of each listener, as NAME:PROTOCOL pairs.'),
-  list('listeners', 'PLAINTEXT://:9092', anyList('null', 'empty', 'duplicates'), PER_BROKER).is(
-    'The addresses to listen on, as NAME://host:port. An empty host binds all interfaces.',
-  ),
+  list(
+    'listeners',
+    'PLAINTEXT://127.0.0.1:9092',
+    anyList('null', 'empty', 'duplicates'),
+    PER_BROKER,
+  ).is('The addresses to listen on, as NAME://host:port. An empty host binds all interfaces.', {
+    kafkaDefault: 'PLAINTEXT://:9092',
+  }),
   long('queued.max.request.bytes', -1, null, FIXED).is(
     'The memory limit for incoming requests and unsent responses, across all connections. At ' +
       'the limit, the node applies backpressure by no longer reading requests. -1 means 256 ' +

@@ -41,19 +41,10 @@ export const OWN_SETTINGS: readonly Setting[] = [
       'in addition to localhost, IP addresses and the hosts of the listeners. Metrics and ' +
       'probes are served under any name.',
   ),
-  bool('http.insecure', false, null, FIXED).is(
-    'Whether other machines may reach `http.address`, and the metrics of a secured node, ' +
-      'without both `http.login` and `http.tls=node`. It does not enable access to records or ' +
-      'changes.',
-  ),
-  bool('http.login', false, null, FIXED).is(
-    "Whether the HTTP endpoints require a SASL user's password or an OAuth token. Health " +
-      'checks stay open.',
-  ),
   text('http.monitoring.address', 'auto', hostAndPortOrAuto, FIXED).is(
     'An address that serves only [metrics and probes](../operate/monitor.md). `auto` uses port ' +
-      '9644 on the hosts of `listeners` if `http.address` is not set, and no address if it is. ' +
-      'An empty value disables it.',
+      '9644 on the hosts of the client listeners if `http.address` is not set, and no address ' +
+      'if it is. An empty value disables it.',
   ),
   text('http.records', 'auto', oneOfAnyCase('auto', 'true', 'false'), FIXED).is(
     'Whether the web console and the HTTP API show the keys, values and headers of records. ' +
@@ -70,10 +61,10 @@ export const OWN_SETTINGS: readonly Setting[] = [
   int('http.session.idle.ms', 1_800_000, atLeast(1000), FIXED).is(
     'The time without requests after which a session of the web console ends.',
   ),
-  text('http.tls', 'none', oneOf('none', 'node', 'proxy'), FIXED).is(
+  text('http.tls', 'auto', oneOf('auto', 'none', 'node', 'proxy'), FIXED).is(
     'Where TLS ends for `http.address`. With `node`, the port serves HTTPS with the ' +
       'certificate in `ssl.keystore.*`. `proxy` declares that all requests come through a ' +
-      'proxy that provides TLS.',
+      'proxy that provides TLS. `auto` means `node` if HTTP needs a login and there is a keystore.',
   ),
   int('log.scrub.bytes.per.second', 1_048_576, atLeast(0), CLUSTER).is(
     'The rate at which the scrubber reads segments in the background, to detect corruption ' +
@@ -118,7 +109,7 @@ export const OWN_SETTINGS: readonly Setting[] = [
   ),
   text('schema.registry.address', '', hostAndPort, FIXED).is(
     'The address at which this node serves the REST API of the ' +
-      '[schema registry](../operate/schema-registry.md). `http.login` and `http.tls` apply to ' +
+      '[schema registry](../operate/schema-registry.md). `http.tls` applies to ' +
       'it too. An empty value disables it.',
   ),
   int('schema.registry.max.bytes', 268_435_456, atLeast(1), CLUSTER).is(

@@ -17,8 +17,9 @@ export const SECURITY_SETTINGS: readonly Setting[] = [
     'Whether every client may access a resource that has no ACLs, when authorization is enabled.',
   ),
   text('authorizer.class.name', '', nonNullText, FIXED).is(
-    'Set to `org.apache.kafka.metadata.authorizer.StandardAuthorizer` to enforce ACLs; see ' +
-      '[security](../operate/security.md). If empty, every client can do everything.',
+    'Set to `org.apache.kafka.metadata.authorizer.StandardAuthorizer` to apply ' +
+      '[ACLs](../operate/authorization.md) to anonymous clients too. They always apply to ' +
+      'clients that authenticate.',
   ),
   int('connection.failed.authentication.delay.ms', 100, atLeast(0), FIXED).is(
     'How long the response to a failed authentication is delayed.',
@@ -50,7 +51,8 @@ export const SECURITY_SETTINGS: readonly Setting[] = [
   password('sasl.first.users', null, null, FIXED).is(
     'The users that the controller creates if the cluster has none, each as ' +
       '`SCRAM-SHA-512=[name=NAME,password=PASSWORD]`, the format of `kafka-storage format ' +
-      '--add-scram`. Remove this setting once they exist.',
+      '--add-scram`. They are the administrators if `super.users` is empty. With `scrape=true` ' +
+      'in its brackets, a user may only read metrics.',
   ),
   password('sasl.jaas.config', null, null, PER_BROKER).is(
     'As `listener.name.NAME.plain.sasl.jaas.config`, its `user_NAME` options are the users that ' +
@@ -77,7 +79,8 @@ export const SECURITY_SETTINGS: readonly Setting[] = [
     'The token claim that contains the user name.',
   ),
   text('super.users', '', nonNullText, FIXED).is(
-    'The principals that bypass all ACLs, separated by semicolons, such as `User:admin;User:ops`.',
+    'The administrators, which bypass all ACLs, separated by semicolons, such as ' +
+      '`User:admin;User:ops`. If empty, they are the users in `sasl.first.users`.',
   ),
   list('ssl.cipher.suites', '', anyList('null', 'duplicates'), PER_BROKER).is(
     'Must be empty if a client listener uses TLS. The default cipher suites of Node.js are ' +
@@ -118,7 +121,7 @@ export const SECURITY_SETTINGS: readonly Setting[] = [
   ),
   bool('ssl.links.optional', false, null, FIXED).is(
     'Whether this node may use plaintext with nodes that have no certificate yet. Enable it ' +
-      'only while you secure a running cluster.',
+      'only while you secure a running cluster, which still has an open client listener.',
   ),
   text('ssl.principal.mapping.rules', 'DEFAULT', null, FIXED).is(
     "Comma-separated rules that map a certificate's subject to a principal name. Each is " +

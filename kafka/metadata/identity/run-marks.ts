@@ -38,6 +38,8 @@ export interface RunMark {
   readonly recoveryId: string | undefined
   /** A counter that advances during the newest run. */
   readonly generation: number
+  /** False if the newest run did not derive its security from its listeners. */
+  readonly hasSecurityRules?: boolean
 }
 
 /** The most consecutive runs that a mark lists although they exited before registering. */
@@ -55,6 +57,7 @@ export function readRunMark(disk: Disk, directory: string): RunMark | undefined 
     directoryIds: list('directories'),
     recoveryId: values.get('recovery'),
     generation: Number(values.get('generation') ?? 0),
+    hasSecurityRules: values.has('security'),
   }
 }
 
@@ -65,6 +68,7 @@ async function write(disk: Disk, directory: string, mark: RunMark): Promise<void
     `generation=${mark.generation}`,
     `incarnations=${mark.incarnationIds.join(',')}`,
     ...(mark.recoveryId === undefined ? [] : [`recovery=${mark.recoveryId}`]),
+    'security=1',
     'version=1',
   ]
   await disk.replaceFile(`${directory}/${LAST_RUN}`, withChecksum(lines))

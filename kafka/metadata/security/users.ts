@@ -4,6 +4,16 @@
  */
 
 import type { Random } from '../../../base/random.ts'
+import {
+  type Acl,
+  aclKey,
+  CLUSTER_NAME,
+  OPERATIONS,
+  PATTERNS,
+  PERMISSIONS,
+  RESOURCES,
+  WILDCARD,
+} from '../../../base/security/acls.ts'
 import type { ScramMechanism } from '../../../base/security/mechanisms.ts'
 import {
   credentialOf,
@@ -32,6 +42,7 @@ import type {
 import { usersOf } from '../../api/51-alter-user-scram-credentials.ts'
 import type { Decision, View } from '../controller/decision.ts'
 import { decideInPortions, type PortionDeps } from '../controller/portions.ts'
+import { newUuid } from '../identity/meta-properties.ts'
 import { type MetadataImage, parseUserKey, userKey } from '../image/image.ts'
 import {
   credentialRecord,
@@ -50,6 +61,8 @@ export interface NewUser {
   readonly name: string
   readonly mechanism: ScramMechanism
   readonly credential: ScramCredential
+  /** Whether a first user is created with the ACLs that reading all metrics needs. */
+  readonly isScraper?: boolean
 }
 
 /** Creates the configured initial users if there are none, so that someone can authenticate. */
@@ -59,7 +72,25 @@ export function firstUserRecords(
   random: Random,
 ): MetadataRecord[] {
   if (image.users.size > 0 || users.length === 0) return []
-  return [...secretRecords(image, random), ...users.map(userRecord)]
+  const scrapers = new Set(users.filter(({ isScraper }) => isScraper).map(({ name }) => name))
+  const stored = new Set([...image.acls.values()].map(aclKey))
+  const acls = [...scrapers]
+    .flatMap(scraperAcls)
+    .filter((acl) => !stored.has(aclKey(acl)))
+    .map((acl) => ({ type: 'AccessControlEntryRecord', id: newUuid(random), ...acl }) as const)
+  return [...secretRecords(image, random), ...users.map(userRecord), ...acls]
+}
+
+function scraperAcls(user: string): Acl[] {
+  return (['cluster', 'topic', 'group'] as const).map((resource) => ({
+    resourceType: RESOURCES[resource],
+    resourceName: resource === 'cluster' ? CLUSTER_NAME : WILDCARD,
+    patternType: PATTERNS.literal,
+    principal: `User:${user}`,
+    host: WILDCARD,
+    operation: OPERATIONS.describe,
+    permissionType: PERMISSIONS.allow,
+  }))
 }
 
 export async function alterUsers(

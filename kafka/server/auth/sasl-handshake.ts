@@ -10,6 +10,7 @@ import { AssertionFailed } from '../../../base/assert.ts'
 import type { Timer } from '../../../base/clock.ts'
 import { stackOf } from '../../../base/errors.ts'
 import type { Connection, ConnectionHandler } from '../../../base/network.ts'
+import { ANONYMOUS, RESERVED_NAME } from '../../../base/security/acls.ts'
 import {
   type Exchange,
   isMechanism,
@@ -244,7 +245,9 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection {
     step.then(done).catch((error: unknown) => this.#onError(error))
   }
 
-  #onStep(step: Step, answer: (step: Step) => void): void {
+  #onStep(made: Step, answer: (step: Step) => void): void {
+    const isReserved = made.kind === 'done' && `User:${made.user}` === ANONYMOUS
+    const step: Step = isReserved ? { kind: 'refused', reason: RESERVED_NAME } : made
     if (step.kind === 'refused') {
       const retriable = this.#logins.retriableReason(this.#mechanism!, step)
       this.#noteRejection('SASL_AUTHENTICATION_FAILED')

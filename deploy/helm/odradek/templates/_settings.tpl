@@ -7,7 +7,6 @@ controller.quorum.voters={{ include "odradek.voters" . }}
 listener.security.protocol.map={{ $protocol }}:{{ $protocol }},EXTERNAL:{{ $protocol }},CONTROLLER:{{ ternary "SSL" "PLAINTEXT" .Values.tls.enabled }}
 log.dirs=/var/lib/odradek/data
 http.address=:{{ .Values.ports.http }}
-http.insecure=true
 {{- if .Values.tls.enabled }}
 cluster.id={{ required "tls.clusterId: the id that the certificates name" .Values.tls.clusterId }}
 ssl.keystore.type=PEM
