@@ -79,6 +79,10 @@ describe('the migration of keys that were stored as they were written', () => {
           if (seed % 3 !== 0) site.kill('a')
           await site.start(seed % 3 === 1 ? 'a' : 'b', counter(json()))
           await site.runFor(5000)
+          // A query that decodes the keys of the changelog must not end with a tombstone.
+          const changes = await site.read('shop-count-changelog', IDS.length)
+          const last = new Map(changes.map(([key, value]) => [JSON.parse(key).é, value]))
+          assert.deepEqual([...last.values()], Array(IDS.length).fill(1))
           const again = IDS.filter((id) => id < 8).map((id) => [id, random.below(4)] as const)
           await write(site, again, 1050)
           // One more key in each partition makes all timers due.
