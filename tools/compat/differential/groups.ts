@@ -1,4 +1,5 @@
 /** Compares classic groups and offset commits: a member's life cycle and each error case. */
+import { metadata } from '../../../base/wire/messages/03-metadata.ts'
 import { offsetCommit } from '../../../base/wire/messages/08-offset-commit.ts'
 import { offsetFetch } from '../../../base/wire/messages/09-offset-fetch.ts'
 import { findCoordinator } from '../../../base/wire/messages/10-find-coordinator.ts'
@@ -8,6 +9,7 @@ import { leaveGroup } from '../../../base/wire/messages/13-leave-group.ts'
 import { syncGroup } from '../../../base/wire/messages/14-sync-group.ts'
 import { describeGroups } from '../../../base/wire/messages/15-describe-groups.ts'
 import { listGroups } from '../../../base/wire/messages/16-list-groups.ts'
+import { createPartitions } from '../../../base/wire/messages/37-create-partitions.ts'
 import { deleteGroups } from '../../../base/wire/messages/42-delete-groups.ts'
 import { offsetDelete } from '../../../base/wire/messages/47-offset-delete.ts'
 import type { Written } from '../../../base/wire/schema.ts'
@@ -46,7 +48,10 @@ async function joined(side: Side, groupId: string, groupInstanceId?: string): Pr
 export async function waitForCoordinator(side: Side): Promise<void> {
   const isFound = async () => {
     const { coordinators } = await side.probe(findCoordinator, { coordinatorKeys: ['any'] })
-    return coordinators[0]?.errorCode === 0
+    if (coordinators[0]?.errorCode !== 0) return false
+    // The coordinator is known before it has loaded its groups.
+    const { groups } = await side.probe(offsetFetch, { groups: [{ groupId: 'any', topics: null }] })
+    return groups[0]?.errorCode === 0
   }
   await side.until(isFound, 'a coordinator')
 }
@@ -67,6 +72,7 @@ export async function findingCoordinators(side: Side): Promise<void> {
 }
 
 export async function joiningGroups(side: Side): Promise<void> {
+  await waitForCoordinator(side)
   for (const at of versionsOf(joinGroup)) {
     const group = `v${at[1]}-join`
     const wrong: Record<string, Join> = {
@@ -76,8 +82,9 @@ export async function joiningGroups(side: Side): Promise<void> {
       'unknown member': join(group, { memberId: 'nobody' }),
       'no protocols': join(group, { protocols: [] }),
       'no protocol type': join(group, { protocolType: '' }),
-      'a bad instance': join(group, { groupInstanceId: 'a b/c' }),
-      'an empty instance': join(group, { groupInstanceId: '' }),
+      // These two may be accepted, and would then make the later requests wait for a rebalance.
+      'a bad instance': join(`${group}-bad`, { groupInstanceId: 'a b/c' }),
+      'an empty instance': join(`${group}-empty`, { groupInstanceId: '' }),
     }
     for (const [label, body] of Object.entries(wrong)) await side.ask(label, at, body)
     const first = await side.ask('first', at, join(group))
@@ -99,6 +106,7 @@ export async function joiningGroups(side: Side): Promise<void> {
 }
 
 export async function living(side: Side): Promise<void> {
+  await waitForCoordinator(side)
   for (const at of versionsOf(heartbeat)) {
     const groupId = `v${at[1]}-beat`
     const memberId = await joined(side, groupId)
@@ -130,6 +138,7 @@ export async function living(side: Side): Promise<void> {
 }
 
 export async function leavingGroups(side: Side): Promise<void> {
+  await waitForCoordinator(side)
   for (const at of versionsOf(leaveGroup)) {
     const groupId = `v${at[1]}-leave`
     const memberId = await joined(side, groupId)
@@ -162,6 +171,7 @@ export async function leavingGroups(side: Side): Promise<void> {
 }
 
 export async function committing(side: Side): Promise<void> {
+  await waitForCoordinator(side)
   await side.makeTopics([{ name: TOPIC, partitions: 2 }])
   const topicId = side.topicId(TOPIC)
   for (const at of versionsOf(offsetCommit)) {
@@ -217,6 +227,27 @@ export async function committing(side: Side): Promise<void> {
     for (const [label, body] of Object.entries(asked)) await side.ask(label, at, body)
   }
   await fetching(side, topicId)
+  await fetchingAddedPartition(side)
+}
+
+async function fetchingAddedPartition(side: Side): Promise<void> {
+  const [groupId, name] = ['grown-readers', 'grown-input']
+  await side.makeTopics([{ name, partitions: 2 }])
+  const partitions = [{ partitionIndex: 0, committedOffset: 5, committedMetadata: '' }]
+  const member = { generationIdOrMemberEpoch: -1, memberId: '' }
+  await side.ask('before growth', [offsetCommit, 9], {
+    groupId,
+    ...member,
+    topics: [{ name, partitions }],
+  })
+  const grown = [{ name, count: 3, assignments: null }]
+  await side.probe(createPartitions, { topics: grown, timeoutMs: 10_000, validateOnly: false })
+  await side.until(async () => {
+    const { topics } = await side.probe(metadata, { topics: [{ name }] })
+    return topics[0]!.partitions.length === 3
+  }, 'the topic has grown')
+  const topics = [{ name, partitionIndexes: [0, 1, 2] }]
+  await side.ask('an added partition', [offsetFetch, 9], { groups: [{ groupId, topics }] })
 }
 
 async function fetching(side: Side, topicId: string): Promise<void> {
@@ -253,6 +284,7 @@ async function fetching(side: Side, topicId: string): Promise<void> {
 }
 
 export async function describingGroups(side: Side): Promise<void> {
+  await waitForCoordinator(side)
   await side.makeTopics([{ name: 'held', partitions: 2 }])
   const memberId = await joined(side, 'd-full')
   const leaving = await joined(side, 'd-empty')

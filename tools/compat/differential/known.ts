@@ -88,6 +88,13 @@ export const KNOWN: readonly Known[] = [
     reason: 'offsets do not expire by age unless offsets.retention.minutes is set',
   },
   {
+    request: /an added partition \| OffsetFetch/,
+    path: /\.2\.committedOffset$/,
+    kafka: /^-1$/,
+    ours: /^0$/,
+    reason: 'a group starts an added partition at its beginning',
+  },
+  {
     request: /DescribeConfigs/,
     path: /\.configs\.share\.isolation\.level\./,
     kafka: /read_uncommitted/,
@@ -204,12 +211,6 @@ export const KNOWN: readonly Known[] = [
     request: /a logger.* \| IncrementalAlterConfigs/,
     path: /errorCode$/,
     reason: 'loggers have no levels of their own',
-  },
-  {
-    request: /(unknown member|a stranger) \| JoinGroup/,
-    path: /^memberId$/,
-    kafka: /^""$/,
-    reason: 'a rejected member gets back the member ID that it sent',
   },
   {
     request: /as an? .*follower \| Fetch/,
