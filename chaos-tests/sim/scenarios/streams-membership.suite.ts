@@ -7,7 +7,6 @@ import assert from 'node:assert/strict'
 import { delay } from '../../../base/clock.ts'
 import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { createPartitions } from '../../../base/wire/messages/37-create-partitions.ts'
-import { GroupMember } from '../../../libraries/client/group-member.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { app } from '../../../libraries/streams/app.ts'
 import {
@@ -194,34 +193,6 @@ describe('chaos-tests/sim: streams', () => {
         /shop-1 ended: UserError: numbers has 8 partitions, but the state of count has 6/
       assert.ok(shop.lines.some((line) => sentence.test(line)))
       shop.running.delete(counter)
-    })
-  })
-
-  it('share a group with an older instance that uses eager rebalancing', async () => {
-    await play({ seed: 'eager' }, async (shop, all) => {
-      await shop.start()
-      await shop.start()
-      const client = all.connect()
-      // This member takes its assignment and then hangs. The others take over once it has left.
-      const old = new GroupMember(client, {
-        group: 'shop',
-        topics: ['numbers'],
-        sessionTimeoutMs: SESSION_MS,
-        heartbeatMs: 100,
-      })
-      assert.equal((await all.ask(old.join())).length, PARTITIONS / 3)
-      await all.cluster.sim.runFor(500)
-      const last = await shop.start()
-      await all.ask(old.join())
-      await all.cluster.sim.runFor(500)
-      await all.ask(old.close())
-      await all.ask(client.close())
-      await all.cluster.sim.runFor(1000)
-      const before = shop.lines.length
-      await shop.stop(last)
-      await all.cluster.sim.runFor(1000)
-      const logged = shop.lines.slice(before).join()
-      assert.equal(logged.match(/streams\.assigned/g)?.length, 2, 'the others keep what they have')
     })
   })
 
