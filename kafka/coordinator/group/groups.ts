@@ -55,12 +55,12 @@ import type { RebalanceHistory } from './rebalance-history.ts'
 import { type GroupRecord, kindOfRecord } from './records.ts'
 import { ShareGroup } from './share/share-group.ts'
 import { ShareStore } from './share/share-store.ts'
-import { UNUSED_AFTER_MS } from './unused-groups.ts'
 
 type GroupChange = Change<GroupRecord>
 
 /** From OffsetCommit v9, an unknown group gets GROUP_ID_NOT_FOUND. */
 const NOT_FOUND_SINCE = 9
+const UNUSED_AFTER_MS = 7 * 86_400_000
 
 export interface CommitRequest extends MemberClaim {
   readonly groupId: string

@@ -139,7 +139,7 @@ export class OffsetRules {
     })
   }
 
-  /** Writes one offset again, with the present partition count, in each topic that lacks a count. */
+  /** Writes one offset again, with the present partition count, in each topic that lacks it. */
   addFirstCounts(group: string): GroupRecord[] {
     const records: GroupRecord[] = []
     for (const [name, partitions] of this.#offsets.of(group)) {

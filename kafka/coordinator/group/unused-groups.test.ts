@@ -36,7 +36,7 @@ const USES = {
 
 describe('unused groups', () => {
   for (const [kind, use] of Object.entries(USES)) {
-    it(`of ${kind} consumers keep their offsets, and are not monitored after seven days`, async () => {
+    it(`of ${kind} consumers keep their offsets, but no metrics after seven days`, async () => {
       const w = await world()
       await use(w, 'group')
       await w.scheduler.runFor(6.9 * DAY_MS)

@@ -10,7 +10,6 @@ import { NONE } from '../../../base/wire/errors.ts'
 import type { Group } from './group.ts'
 import type { Groups } from './groups.ts'
 
-export const UNUSED_AFTER_MS = 7 * 86_400_000
 const BUDGET_SHARE = 0.1
 const DELETIONS_IN_FLIGHT_MAX = 200
 
@@ -99,7 +98,7 @@ export class UnusedGroups {
     this.#deps.logger.info('Deleted the oldest unused group to stay within the memory budget', {
       event: 'group.unused_deleted',
       group: groupId,
-      unusedSince: new Date(sinceMs).toISOString(),
+      unusedSinceMs: sinceMs,
     })
   }
 }

@@ -25,7 +25,7 @@ export class ShareGroup implements Group {
   readonly kind = 'share'
   readonly protocolType = 'share'
   readonly awaitingJoin = 0
-  /** A share group has no committed offsets. It is kept until it is deleted; see unused-groups.ts. */
+  /** A share group is kept until it is deleted, which unused-groups.ts may do. */
   readonly canExpire = false
   readonly groupId: string
   /** 0 if the group's own record is missing. */
