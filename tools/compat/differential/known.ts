@@ -42,8 +42,8 @@ export const KNOWN: readonly Known[] = [
     reason: 'a protocol violation closes the connection',
   },
   {
-    request: /a sequence of nobody \| Produce/,
-    path: /^responses\./,
+    request: /(a sequence of nobody|producer-id-without-epoch) \| Produce/,
+    path: /^(responses|nodeEndpoints)\./,
     reason: 'an unknown producer retries a batch that may have overtaken an earlier one',
   },
   {
@@ -190,7 +190,7 @@ export const KNOWN: readonly Known[] = [
     reason: 'an error response also includes the log start offset',
   },
   {
-    request: /first again \| Produce/,
+    request: /(first|nobody,) again \| Produce/,
     path: /logAppendTimeMs$/,
     reason: 'a duplicate batch gets the same response as the original',
   },
@@ -238,7 +238,7 @@ export const KNOWN: readonly Known[] = [
   },
   {
     request: /ApiVersions/,
-    path: /^(finalizedFeatures\.kraft|supportedFeatures\.odradek)\.version$/,
+    path: /^(finalizedFeatures\.kraft|(finalized|supported)Features\.odradek)\.version$/,
     kafka: /^absent$/,
     reason: 'voters can always be changed (kraft.version 1), and odradek.version is our feature',
   },
