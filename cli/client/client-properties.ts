@@ -1,35 +1,20 @@
-/**
- * Reads the TLS and SASL settings of a command from a Kafka client properties file, the same file
- * that Kafka's tools accept with --command-config.
- */
-import { readFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
-import { messageOf, UserError } from '../../base/errors.ts'
+/** Gives a command the TLS and SASL settings of the file that --command-config names. */
 import type { Network } from '../../base/network.ts'
-import { normalizePem } from '../../base/pem.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { RealNetwork, realNetwork } from '../../base/real/network.ts'
 import { realRandom } from '../../base/real/random.ts'
-import { whyUnusable } from '../../base/real/tls.ts'
-import { clientIdentity } from '../../base/security/client-identity.ts'
-import type { ClientSecurity } from '../../base/security/client-security.ts'
-import { checkKeysUrl } from '../../base/security/issuer-keys.ts'
-import { KeyStoreError, readKeyStore } from '../../base/security/key-store.ts'
-import { isMechanism, MECHANISMS } from '../../base/security/mechanisms.ts'
 import { tokenSupplier } from '../../base/security/token-source.ts'
-import { parseJaas } from '../../kafka/config/jaas.ts'
-import { parseProperties } from '../../kafka/config/properties.ts'
 import type { SaslCredentials } from '../../libraries/client/connection.ts'
+import {
+  readConfigFile,
+  type Security,
+  textOf,
+} from '../../libraries/client/options/config-file.ts'
 
 export interface Access {
   readonly network: Network
   readonly login: SaslCredentials | undefined
 }
-
-const PROTOCOLS: readonly string[] = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL']
-const USAGE = 2
-/** The prefix of the JAAS options that are SASL extensions (KIP-342). */
-const EXTENSION = 'extension_'
 
 /** Loads the file. Throws UserError, whose message never includes a password. */
 export function accessOf(file: string | undefined): Access {
@@ -43,126 +28,9 @@ export function accessOf(file: string | undefined): Access {
   return { network, login: { ...rest, token } }
 }
 
-type Security = ClientSecurity<{ readonly tokenFile: string }>
-
 /** Like `accessOf`, but returns plain data. */
 export function securityOf(file: string | undefined): Security {
   if (file === undefined) return {}
-  const settings = new Map(parseProperties(textOf(file)).map(({ name, value }) => [name, value]))
-  const protocol = (settings.get('security.protocol') ?? 'PLAINTEXT').trim().toUpperCase()
-  if (!PROTOCOLS.includes(protocol)) {
-    const expected = PROTOCOLS.join(', ')
-    throw new UserError(`${file}: security.protocol must be one of ${expected}`, USAGE)
-  }
-  return {
-    trust: protocol.endsWith('SSL') ? trustIn(file, settings) : undefined,
-    login: protocol.startsWith('SASL_') ? loginIn(file, settings) : undefined,
-  }
-}
-
-type Properties = ReadonlyMap<string, string>
-
-function trustIn(file: string, settings: Properties): Security['trust'] {
-  const authorities = fromStore(file, 'ssl.truststore', () => authoritiesIn(settings))
-  const identity = fromStore(file, 'ssl.keystore', () => identityIn(settings))
-  const reason = identity && whyUnusable(identity)
-  if (reason) throw new UserError(`${file}: cannot use ssl.keystore: ${reason}`, USAGE)
-  const checksHost = settings.get('ssl.endpoint.identification.algorithm')?.trim() !== ''
-  return { authorities, checksHost, identity }
-}
-
-function fromStore<T>(file: string, store: string, read: () => T): T {
-  try {
-    return read()
-  } catch (error) {
-    if (!(error instanceof KeyStoreError)) throw error
-    throw new UserError(`${file}: cannot use ${store}: ${error.message}`, USAGE, { cause: error })
-  }
-}
-
-function authoritiesIn(settings: Properties): string | undefined {
-  const location = settings.get('ssl.truststore.location')?.trim()
-  const passwords = { store: settings.get('ssl.truststore.password'), key: undefined }
-  const pem = location
-    ? readKeyStore(bytesOf(location), passwords).authorities
-    : settings.get('ssl.truststore.certificates')
-  if (pem === undefined) return undefined
-  if (pem.includes('CERTIFICATE-----')) return normalizePem(pem)
-  throw new KeyStoreError('it contains no CA certificate')
-}
-
-function identityIn(settings: Properties): { chain: string; key: string } | undefined {
-  const location = settings.get('ssl.keystore.location')?.trim()
-  const store = settings.get('ssl.keystore.password')
-  const password = settings.get('ssl.key.password')
-  if (location) {
-    const pem = readKeyStore(bytesOf(location), { store, key: password })
-    return clientIdentity(pem, password ?? store)
-  }
-  const chain = settings.get('ssl.keystore.certificate.chain') ?? ''
-  const key = settings.get('ssl.keystore.key') ?? ''
-  return chain === '' && key === '' ? undefined : clientIdentity({ chain, key }, password)
-}
-
-function tokenSourceIn(file: string, settings: Properties, jaas: Properties) {
-  const setting = 'sasl.oauthbearer.token.endpoint.url'
-  const url = settings.get(setting)?.trim() ?? ''
-  if (url === '') throw new UserError(`${file}: OAUTHBEARER requires ${setting}`, USAGE)
-  if (/^file:(?:\/\/\/|\/(?!\/))/.test(url)) return { tokenFile: fileURLToPath(url) }
-  const fault = checkKeysUrl(url)
-  if (fault !== undefined) throw new UserError(`${file}: ${setting} ${fault}`, USAGE)
-  const prefix = 'sasl.oauthbearer.client.credentials.client'
-  const clientId = settings.get(`${prefix}.id`)?.trim() ?? jaas.get('clientId')
-  const clientSecret = settings.get(`${prefix}.secret`)?.trim() ?? jaas.get('clientSecret')
-  if (clientId === undefined || clientSecret === undefined) {
-    const hint = `set ${prefix}.id and ${prefix}.secret`
-    throw new UserError(`${file}: no OAuth client credentials found; ${hint}`, USAGE)
-  }
-  const scope = settings.get('sasl.oauthbearer.scope')?.trim() ?? jaas.get('scope')
-  return { tokenEndpoint: url, clientId, clientSecret, scope }
-}
-
-function loginIn(file: string, settings: Properties): Security['login'] {
-  const mechanism = settings.get('sasl.mechanism')?.trim() ?? ''
-  if (!isMechanism(mechanism)) {
-    throw new UserError(`${file}: sasl.mechanism must be one of ${MECHANISMS.join(', ')}`, USAGE)
-  }
-  const jaas = jaasOptionsIn(file, settings)
-  if (mechanism === 'OAUTHBEARER') {
-    const extensions = [...jaas].flatMap(([name, value]) =>
-      name.startsWith(EXTENSION) ? [[name.slice(EXTENSION.length), value]] : [],
-    )
-    const source = tokenSourceIn(file, settings, jaas)
-    return {
-      mechanism,
-      source,
-      ...(extensions.length > 0 && { extensions: Object.fromEntries(extensions) }),
-    }
-  }
-  const user = jaas.get('username')
-  const password = jaas.get('password')
-  if (user === undefined || password === undefined) {
-    const example = 'sasl.jaas.config=MODULE required username="NAME" password="PASSWORD";'
-    throw new UserError(`${file}: no username and password found; set ${example}`, USAGE)
-  }
-  return { mechanism, user, password }
-}
-
-function jaasOptionsIn(file: string, settings: Properties): Properties {
-  const text = settings.get('sasl.jaas.config')?.trim() ?? ''
-  if (text === '') return new Map()
-  // Unlike Kafka's tools, the commands accept a missing final semicolon.
-  const isUnterminated = !text.replace(/"(?:[^"\\]|\\.)*"/g, '').includes(';')
-  return parseJaas(`${file}: sasl.jaas.config`, isUnterminated ? `${text};` : text).options
-}
-
-const textOf = (path: string) => bytesOf(path).toString('utf8')
-
-function bytesOf(path: string): Buffer {
-  try {
-    return readFileSync(path)
-  } catch (error) {
-    const reason = messageOf(error)
-    throw new UserError(`cannot read ${path}: ${reason}`, USAGE, { cause: error })
-  }
+  const { trust, login } = readConfigFile(file)
+  return { trust, login }
 }

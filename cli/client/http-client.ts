@@ -10,9 +10,9 @@ import type { IncomingMessage } from 'node:http'
 import type { RequestOptions } from 'node:https'
 import { text } from 'node:stream/consumers'
 import { isLoopbackHost } from '../../base/address.ts'
-import { asTrustAnchors } from '../../base/pem.ts'
 import { CLUSTER_HEADER } from '../../http/api/common.ts'
 import { type SaslCredentials, tokenOf } from '../../libraries/client/connection.ts'
+import { httpsOptionsOf } from '../../libraries/client/options/config-file.ts'
 import { basicAuthorization, httpRequest } from '../../libraries/schemas/http-transport.ts'
 import { printStatus } from '../output.ts'
 import { accessOf, securityOf } from './client-properties.ts'
@@ -84,7 +84,7 @@ export class HttpClient {
       return response
     }
     try {
-      return await send(this.#tlsByOrigin.get(url.origin) ?? tlsOptionsOf(this.#file))
+      return await send(this.#tlsByOrigin.get(url.origin) ?? httpsOptionsOf(securityOf(this.#file)))
     } catch (error) {
       if (!isCertificateError(error)) throw error
       // A proxy or an external registry may have a certificate from one of the default CAs.
@@ -104,14 +104,5 @@ export class HttpClient {
       : 'does not use https://'
     printStatus(`warning: ${url.origin} ${reason}, so it gets no credentials from ${this.#file}`)
     return undefined
-  }
-}
-
-function tlsOptionsOf(file: string | undefined): RequestOptions {
-  const { authorities, checksHost, identity } = securityOf(file).trust ?? {}
-  return {
-    ...(authorities && { ca: asTrustAnchors(authorities) }),
-    ...(authorities && !checksHost && { checkServerIdentity: () => undefined }),
-    ...(identity && { cert: identity.chain, key: identity.key }),
   }
 }

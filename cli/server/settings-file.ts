@@ -1,9 +1,9 @@
 /** Reads a node's settings from a properties file and from `--set key=value` flags. */
 import { readFileSync } from 'node:fs'
 import { UserError } from '../../base/errors.ts'
+import { textOfFile } from '../../base/properties.ts'
 import { plainValue } from '../../http/cluster/setting-units.ts'
 import { loadSettings, type Profile } from '../../kafka/config/load.ts'
-import { textOfFile } from '../../kafka/config/properties.ts'
 import { shownName } from '../../kafka/config/secrets.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
 

@@ -2,8 +2,9 @@
  * Detects common configuration mistakes and explains how to fix them. A setting that is meant to
  * protect something is rejected if Odradek would not enforce it.
  */
+
+import { jaasTexts } from '../../base/security/jaas.ts'
 import type { Setting } from './definition.ts'
-import { jaasTexts } from './jaas.ts'
 import { withoutPrefix } from './listener-overrides.ts'
 import { addressCounts, unmatchableAddress } from './validators.ts'
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { UserError } from '../../base/errors.ts'
-import { parseProperties, textOfFile } from './properties.ts'
+import { textOfFile } from '../../base/properties.ts'
+import { parseProperties } from './properties.ts'
 
 const pairs = (text: string) => parseProperties(text).map(({ name, value }) => [name, value])
 

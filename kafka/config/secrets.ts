@@ -6,7 +6,7 @@ import { UserError } from '../../base/errors.ts'
 import { BROKER_SETTINGS } from './broker-settings.ts'
 import { brokerSetting } from './settings.ts'
 
-/** Also those of the command line's client settings. */
+/** Also a client's secret, whose file may be taken for a node's. */
 const SECRET_NAMES = [
   ...BROKER_SETTINGS.filter(({ type }) => type === 'PASSWORD').map(({ name }) => name),
   'sasl.oauthbearer.client.credentials.client.secret',

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { UserError } from '../../base/errors.ts'
+import { parseJaas } from '../../base/security/jaas.ts'
 import { INVALID_REQUEST } from '../../base/wire/errors.ts'
 import { alterIncrementally, alterWhole, isRefused, OPERATION } from './alter.ts'
 import { BROKER_SETTINGS } from './broker-settings.ts'
 import { describeBroker } from './describe.ts'
-import { parseJaas } from './jaas.ts'
 import { loadSettings } from './load.ts'
 import { plainUsersOf } from './security.ts'
 

@@ -4,10 +4,10 @@
  */
 import { UserError } from '../../base/errors.ts'
 import { checkKeysUrl, isFileUrl } from '../../base/security/issuer-keys.ts'
+import { parseJaas } from '../../base/security/jaas.ts'
 import { isMechanism, MECHANISMS } from '../../base/security/mechanisms.ts'
 import { principalRules } from '../../base/security/principal-rules.ts'
 import { firstUsersOf } from './first-users.ts'
-import { parseJaas } from './jaas.ts'
 import {
   ALTERNATIVE_SOURCES,
   CONNECTION_LIMITS,

@@ -105,8 +105,10 @@ const WORK_OPTIONS: OptionNames<WorkOptions> = {
 }
 
 export function checkQueueOptions(options: QueueOptions | ClientQueueOptions): void {
-  const { brokers, client } = (options ?? {}) as Partial<QueueOptions & ClientQueueOptions>
-  if (brokers === undefined && client === undefined) {
+  const { brokers, configFile, client } = (options ?? {}) as Partial<
+    QueueOptions & ClientQueueOptions
+  >
+  if (brokers === undefined && configFile === undefined && client === undefined) {
     throw new UserError("queue() needs the option brokers, as in { brokers: 'localhost:9092' }")
   }
   if (client === undefined) checkOptionNames('queue()', options, QUEUE_OPTIONS)

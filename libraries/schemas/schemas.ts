@@ -7,10 +7,13 @@
  */
 import { UserError } from '../../base/errors.ts'
 import { checkOptionNames } from '../../base/option-names.ts'
+import { httpsOptionsOf, readConfigFile } from '../client/options/config-file.ts'
+import { text } from '../client/options/values.ts'
 import type { Codec } from '../client/topics/codec.ts'
 import { Catalog } from './catalog.ts'
 import type { NamedSchema, ProtobufOptions } from './codec-options.ts'
 import { anyOfCodecs, codecOf, type Member } from './codecs.ts'
+import { authorizationOf } from './file-credentials.ts'
 import { httpTransport } from './http-transport.ts'
 import { RestClient } from './rest-client.ts'
 import { type Format, MAP_ENTRIES, shown } from './schema.ts'
@@ -27,6 +30,11 @@ export interface RegistryOptions {
   readonly token?: (() => string | Promise<string>) | undefined
   /** The certificates, in PEM, of the CAs to trust. */
   readonly ca?: string | undefined
+  /**
+   * The path of a Kafka client properties file, whose TLS settings and credentials are used unless
+   * `ca`, `token` or the URL has others. Its credentials need an `https://` or a local URL.
+   */
+  readonly configFile?: string | undefined
 }
 
 export interface SchemaRegistry {
@@ -51,12 +59,19 @@ const members = new WeakMap<object, Member>()
 
 /** Declares a registry. It sends no request until a codec needs one. */
 export function schemaRegistry(options: RegistryOptions): SchemaRegistry {
-  checkOptionNames('schemaRegistry()', options, { url: true, token: true, ca: true })
-  const { url, token, ca } = options
+  checkOptionNames('schemaRegistry()', options, {
+    url: true,
+    token: true,
+    ca: true,
+    configFile: true,
+  })
+  const { url, token, ca, configFile } = options
+  const urls = [url ?? []].flat().flatMap((one) => one.split(','))
+  const config = configFile === undefined ? {} : readConfigFile(text('configFile', configFile))
   const transport = httpTransport({
-    urls: [url ?? []].flat().flatMap((one) => one.split(',')),
-    authorization: async () => token && `Bearer ${await token()}`,
-    tls: ca === undefined ? undefined : { ca },
+    urls,
+    authorization: token ? async () => `Bearer ${await token()}` : authorizationOf(config, urls),
+    tls: { ...httpsOptionsOf(config), ...(ca !== undefined && { ca }) },
     timeoutMs: TIMEOUT_MS,
   })
   const registry = { kind: 'schema registry' } as const

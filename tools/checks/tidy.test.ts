@@ -108,6 +108,8 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['http/console/', '*', 'runs in a browser, which is not simulated'],
   ['cli/', '*', 'commands: each is an entry point'],
   ['libraries/client/options/access.ts', 'node:fs', 'reads the token file of an application'],
+  ['libraries/client/options/config-file.ts', '*', 'reads the settings of an application'],
+  ['libraries/schemas/file-credentials.ts', '*', 'requests tokens for an application'],
   ['libraries/client/topics/codec.ts', 'Date', 'a type that JSON does not preserve'],
   ['libraries/streams/flow/flow.test.ts', 'Date', 'a type that JSON does not preserve'],
   ['libraries/streams/flow/calls/each.test.ts', 'Date', 'a type that JSON does not preserve'],

@@ -12,9 +12,11 @@ import { awaitBrokers } from '../bootstrap.ts'
 import { Cluster } from '../cluster.ts'
 import type { SaslCredentials } from '../connection.ts'
 import { persist } from '../retry.ts'
+import { type ClientConfig, readConfigFile } from './config-file.ts'
 import type { ConnectionOptions, Login, OAuthLogin } from './connection-options.ts'
 import { durationMs } from './duration.ts'
 import { trustOf } from './tls.ts'
+import { text } from './values.ts'
 
 type CheckedLogin = { [K in keyof Login]-?: NonNullable<Login[K]> }
 
@@ -53,14 +55,30 @@ const OAUTH_OPTIONS = {
  * Validates the connection options. Throws UserError, whose message never includes the password.
  */
 export function accessOf(clientId: string, options: ConnectionOptions): Access {
-  const { brokers, tls, sasl, connectTimeout = CONNECT_TIMEOUT } = options
+  const { configFile, tls, connectTimeout = CONNECT_TIMEOUT } = options
+  const config = configFile === undefined ? {} : readConfigFile(text('configFile', configFile))
+  const { brokers = config.brokers, sasl = saslOf(config) } = options
+  if (brokers === undefined) {
+    const other = configFile ? `bootstrap.servers in ${configFile}` : 'the option configFile'
+    throw new UserError(
+      `the option brokers is required, as in { brokers: 'localhost:9092' }, or ${other}`,
+    )
+  }
   return {
     connectTimeoutMs: durationMs(connectTimeout),
     clientId,
     bootstrap: addressesOf(brokers),
-    trust: trustOf(tls),
+    trust: tls === undefined ? config.trust : trustOf(tls),
     login: sasl && (sasl.mechanism === 'OAUTHBEARER' ? oauthLoginOf(sasl) : loginOf(sasl)),
   }
+}
+
+function saslOf({ login }: ClientConfig): ConnectionOptions['sasl'] {
+  if (login?.mechanism !== 'OAUTHBEARER') return login
+  const { source, ...rest } = login
+  if ('tokenFile' in source) return { ...rest, ...source }
+  const { scope, ...credentials } = source
+  return { ...rest, ...credentials, ...(scope && { scope }) }
 }
 
 /** A token function gets no longer than the connect timeout or `deliveryTimeoutMs`. */

@@ -5,8 +5,16 @@ import type { OpenTelemetryApi } from '../observe/tracing.ts'
 import type { Duration } from './duration.ts'
 
 export interface ConnectionOptions {
-  /** The bootstrap servers as 'HOST:PORT' or '[IPV6]:PORT', in an array or separated by commas. */
-  readonly brokers: string | readonly string[]
+  /**
+   * The bootstrap servers as 'HOST:PORT' or '[IPV6]:PORT', in an array or separated by commas.
+   * Required unless `configFile` has `bootstrap.servers`.
+   */
+  readonly brokers?: string | readonly string[] | undefined
+  /**
+   * The path of a Kafka client properties file, such as the `client.properties` of `odradek cluster
+   * init`. It provides `brokers`, `tls` and `sasl`, unless those options are given.
+   */
+  readonly configFile?: string | undefined
   /** Enables TLS. `true` trusts Node's default CAs and presents no client certificate. */
   readonly tls?: boolean | TlsOptions | undefined
   /** SASL credentials, for brokers that require authentication. */

@@ -17,6 +17,7 @@ export interface Host {
 
 export const LIBRARY_OPTIONS: OptionNames<LibraryOptions> = {
   brokers: true,
+  configFile: true,
   tls: true,
   sasl: true,
   connectTimeout: true,

@@ -3,7 +3,7 @@
  * single or double quotes, and both kinds of Java comment are allowed. Error messages never quote
  * the text, because it contains passwords.
  */
-import { UserError } from '../../base/errors.ts'
+import { UserError } from '../errors.ts'
 
 export interface JaasEntry {
   /** The class name of the login module. */
