@@ -91,6 +91,18 @@ describe('cli/client/client-properties', () => {
     }
   })
 
+  it('never quotes a secret that a mistake has moved into another value', () => {
+    for (const name of ['ssl.truststore.password', 'sasl.jaas.config', 'ssl.keystore.key']) {
+      for (const separator of [' ', ' \\\n']) {
+        assert.throws(
+          () =>
+            access(`security.protocol=SSL\nssl.truststore.location=x${separator}${name}=hunter2`),
+          (error) => error instanceof UserError && !error.message.includes('hunter2'),
+        )
+      }
+    }
+  })
+
   it('names the setting to fix when the file is invalid', () => {
     for (const [text, pattern] of [
       ['security.protocol=TLS', /security.protocol .* PLAINTEXT, SSL/],

@@ -2,7 +2,13 @@
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import { EXIT } from '../client/session.ts'
-import { type LaunchOptions, launchOf, oneOf, withLaunchOptions } from '../server/launch.ts'
+import {
+  enterNodeFolder,
+  type LaunchOptions,
+  launchOf,
+  oneOf,
+  withLaunchOptions,
+} from '../server/launch.ts'
 
 interface StartOptions extends LaunchOptions {
   readonly logLevel: string
@@ -22,7 +28,9 @@ const TEMPORARY_CODES: ReadonlySet<unknown> = new Set([
 
 export function addStartCommand(program: Command): void {
   withLaunchOptions(program.command('start <file>'))
-    .description('Run one node in the foreground, configured by a properties file')
+    .description(
+      'Run one node in the foreground, configured by a properties file or by a folder from `cluster init`',
+    )
     .option(
       '--log-level <level>',
       `Log level: ${LEVELS.join(', ')}`,
@@ -32,7 +40,7 @@ export function addStartCommand(program: Command): void {
 }
 
 async function start(file: string, options: StartOptions): Promise<void> {
-  const launch = launchOf(file, options)
+  const launch = launchOf(enterNodeFolder(file), options)
   const level = oneOf(LEVELS, options.logLevel, '--log-level')
   // Import lazily, so that other commands do not load the whole server.
   const { runNode } = await import('../server/node-process.ts')

@@ -7,7 +7,15 @@ import { PROGRAM } from '../../node/version.ts'
 export const PACKAGE_ROOT = fileURLToPath(new URL('../..', PROGRAM))
 
 /** The parts of the package that the command needs. */
-const PARTS = ['package.json', 'README.md', 'LICENSE', 'cli/bin.cjs', 'deploy/systemd']
+const PARTS = [
+  'package.json',
+  'README.md',
+  'LICENSE',
+  'cli/bin.cjs',
+  'deploy/systemd',
+  'deploy/prometheus/alerts.yml',
+  'deploy/prometheus/recording.yml',
+]
 const BUNDLE = /^(console|revision|[\w-]+\.cjs|program\.(v8|licences\.txt))$/
 
 export function copyPackage(target: string): void {

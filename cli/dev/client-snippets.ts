@@ -3,7 +3,8 @@
  * -- --secured` runs them exactly as printed.
  */
 import { commandOf } from '../../base/shell-command.ts'
-import { type DevSecurity, MECHANISM } from './dev-security.ts'
+import { MECHANISM } from '../deploy/init/secure-settings.ts'
+import type { DevSecurity } from './dev-security.ts'
 
 export interface ClientLines {
   readonly client: string

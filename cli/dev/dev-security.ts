@@ -3,15 +3,26 @@
  * data: a CA, a certificate for each node, and a user with a password. The CA and the user are
  * reused across restarts.
  */
-import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { isIP } from 'node:net'
+import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { realRandom } from '../../base/real/random.ts'
-import { makeAuthority, makeCertificate } from '../../base/security/certificate-maker.ts'
 import { parseProperties } from '../../kafka/config/properties.ts'
 import { newUuid } from '../../kafka/metadata/identity/meta-properties.ts'
-import { identityUri } from '../../proto/certificates.ts'
-import { addressBytes } from '../commands/security/certs.ts'
+import {
+  CERTIFICATE_DAYS,
+  createAuthority,
+  issueForNode,
+  readAuthority,
+} from '../commands/security/authority.ts'
+import {
+  ADMIN,
+  adminSettings,
+  certificateSettings,
+  firstUsers,
+  MECHANISM,
+  newPassword,
+  propertiesText,
+} from '../deploy/init/secure-settings.ts'
 
 export interface DevSecurity {
   /** The path of the CA certificate. */
@@ -23,15 +34,7 @@ export interface DevSecurity {
   readonly clusterId: string
 }
 
-const USER = 'admin'
-export const MECHANISM = 'SCRAM-SHA-512'
-const AUTHORITY_NAME = 'odradek dev'
-const AUTHORITY_DAYS = 7300
-/** The validity of node certificates, which are reissued at each start. */
-const NODE_DAYS = 825
-const PASSWORD_BYTES = 18
 const KEY_BYTES = 32
-const SERIAL_BYTES = 16
 const LOOPBACK = ['localhost', '127.0.0.1', '::1']
 
 export function prepareSecurity(
@@ -41,37 +44,25 @@ export function prepareSecurity(
 ): DevSecurity {
   const hosts = LOOPBACK.concat(advertisedHost ?? [])
   const folder = resolve(root, 'security')
-  mkdirSync(folder, { recursive: true, mode: 0o700 })
   const authority = join(folder, 'ca.pem')
-  const keyFile = join(folder, 'ca.key')
   const clientFile = join(folder, 'client.properties')
   const clusterId = clusterIdOf(root) ?? newUuid(realRandom)
-  const common = () => ({ nowMs: Date.now(), serial: realRandom.bytes(SERIAL_BYTES) })
-  if (!existsSync(keyFile) || !existsSync(authority)) {
-    const made = makeAuthority({ ...common(), name: AUTHORITY_NAME, days: AUTHORITY_DAYS })
-    writeSecret(keyFile, made.key)
-    writeFileSync(authority, made.certificate)
-  }
-  const key = readFileSync(keyFile, 'utf8')
+  const issuer = readAuthority(folder) ?? createAuthority(folder, clusterId)
   for (const nodeId of nodeIds) {
-    const names = {
-      hosts: hosts.filter((host) => isIP(host) === 0),
-      addresses: hosts.filter((host) => isIP(host) !== 0).map(addressBytes),
-      uris: [identityUri({ nodeId, clusterId })],
-    }
-    const made = makeCertificate(
-      { ...common(), name: `node ${nodeId}`, days: NODE_DAYS, names },
-      { name: AUTHORITY_NAME, key },
-    )
-    writeSecret(certificateOf(folder, nodeId), made.key + made.certificate)
+    const certificate = issueForNode(issuer, { nodeId, clusterId, hosts }, CERTIFICATE_DAYS)
+    writeSecret(certificateOf(folder, nodeId), certificate)
   }
   const secretsFile = keysIn(folder)
   if (!existsSync(secretsFile)) {
     writeSecret(secretsFile, `${realRandom.bytes(KEY_BYTES).toString('base64')}\n`)
   }
-  const password = passwordIn(clientFile) ?? realRandom.bytes(PASSWORD_BYTES).toString('base64url')
-  writeSecret(clientFile, clientProperties(authority, password))
-  return { authority, clientFile, user: USER, password, clusterId }
+  const password = passwordIn(clientFile) ?? newPassword()
+  const client = { ...adminSettings(password), 'ssl.truststore.location': authority }
+  writeSecret(
+    clientFile,
+    propertiesText('Written by odradek dev --secure, for --command-config.', client),
+  )
+  return { authority, clientFile, user: ADMIN, password, clusterId }
 }
 
 /** The key file that encrypts secrets in the metadata log. */
@@ -86,14 +77,8 @@ export function linkSettings(
   { authority, clusterId }: DevSecurity,
   protocol: string,
 ): Record<string, string> {
-  return {
-    'cluster.id': clusterId,
-    'listener.security.protocol.map': `${protocol}:${protocol},CONTROLLER:SSL`,
-    'ssl.keystore.type': 'PEM',
-    'ssl.keystore.location': certificateOf(resolve(root, 'security'), nodeId),
-    'ssl.truststore.type': 'PEM',
-    'ssl.truststore.location': authority,
-  }
+  const keystore = certificateOf(resolve(root, 'security'), nodeId)
+  return certificateSettings({ clusterId, keystore, truststore: authority }, protocol)
 }
 
 /** Returns the settings, other than listeners, that secure a node of `odradek dev`. */
@@ -109,21 +94,8 @@ export function secureSettings(
     'super.users': `User:${user}`,
     // PLAIN is enabled for Sarama, which needs an extra library and an adapter for SCRAM.
     'sasl.enabled.mechanisms': `${MECHANISM},PLAIN`,
-    'sasl.first.users': `${MECHANISM}=[name=${user},password=${password}]`,
+    'sasl.first.users': firstUsers(password),
   }
-}
-
-function clientProperties(authority: string, password: string): string {
-  const login = 'org.apache.kafka.common.security.scram.ScramLoginModule'
-  return [
-    '# Written by odradek dev --secure, for --command-config.',
-    'security.protocol=SASL_SSL',
-    'ssl.truststore.type=PEM',
-    `ssl.truststore.location=${authority.replaceAll('\\', '\\\\')}`,
-    `sasl.mechanism=${MECHANISM}`,
-    `sasl.jaas.config=${login} required username="${USER}" password="${password}";`,
-    '',
-  ].join('\n')
 }
 
 function passwordIn(clientFile: string): string | undefined {

@@ -10,7 +10,7 @@ import { messageOf, UserError } from '../../base/errors.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
 import { printStatus } from '../output.ts'
 import type { Sandbox } from './sandbox.ts'
-import { type Launch, settingsOfLaunch } from './settings-file.ts'
+import { isNodeFolder, type Launch, SETTINGS_FILE, settingsOfLaunch } from './settings-file.ts'
 
 export interface LaunchOptions {
   readonly set?: readonly string[]
@@ -46,6 +46,16 @@ export function oneOf<T extends string>(known: readonly T[], text: string, flag:
   return found
 }
 
+/**
+ * Returns the properties file that `path` stands for. The paths in the settings of a node's folder
+ * are relative to that folder, so this process enters it.
+ */
+export function enterNodeFolder(path: string): string {
+  if (!isNodeFolder(path)) return path
+  process.chdir(path)
+  return resolve(SETTINGS_FILE)
+}
+
 /** The launch of a node by this process. */
 export function launchOf(file: string, { set = [], profile = 'prod' }: LaunchOptions): Launch {
   const environment = process.env
@@ -58,7 +68,7 @@ export function launchOf(file: string, { set = [], profile = 'prod' }: LaunchOpt
  */
 export function settingsOfNode(file: string, options: LaunchOptions): Settings {
   const unit = unitOf(file)
-  if (unit === undefined) return settingsOfLaunch(launchOf(file, options))
+  if (unit === undefined) return settingsOfLaunch(launchOf(enterNodeFolder(file), options))
   printStatus(`using the environment and the flags of ${unit.name}`)
   const launch = launchOfUnit(unit, resolve(file), options)
   try {

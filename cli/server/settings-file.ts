@@ -1,5 +1,6 @@
 /** Reads a node's settings from a properties file and from `--set key=value` flags. */
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { UserError } from '../../base/errors.ts'
 import { textOfFile } from '../../base/properties.ts'
 import { plainValue } from '../../http/cluster/setting-units.ts'
@@ -15,6 +16,11 @@ export interface Launch {
   readonly flags: readonly string[]
   readonly profile: Profile
 }
+
+/** The properties file in a node's folder, as `odradek cluster init` writes it. */
+export const SETTINGS_FILE = 'server.properties'
+
+export const isNodeFolder = (path: string): boolean => existsSync(join(path, SETTINGS_FILE))
 
 /** Loads the settings for `start` and for every command that acts on a node. Throws UserError. */
 export function settingsOfLaunch({ file, environment, flags, profile }: Launch): Settings {

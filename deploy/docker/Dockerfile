@@ -32,6 +32,7 @@ COPY --from=build /build/package.json /build/LICENSE /opt/odradek/
 COPY --from=build /build/node_modules /opt/odradek/node_modules
 COPY --from=build /build/proto /opt/odradek/proto
 COPY --from=build /build/dist /opt/odradek/dist
+COPY deploy/prometheus/alerts.yml deploy/prometheus/recording.yml /opt/odradek/deploy/prometheus/
 RUN echo "${REVISION}" >/opt/odradek/dist/node/revision
 COPY deploy/docker/healthcheck.js deploy/docker/server.properties /etc/odradek/
 ENV NODE_ENV=production

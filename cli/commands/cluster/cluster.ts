@@ -1,4 +1,4 @@
-/** odradek cluster info|health|rebalance|quorum|features|finalize|add-voter|remove-voter|recover */
+/** odradek cluster: its own commands info, health and quorum, and those of the other files. */
 
 import type { Command } from 'commander'
 import { messageOf, UserError } from '../../../base/errors.ts'
@@ -26,6 +26,7 @@ import {
   withCluster,
   withSharedOptions,
 } from '../../client/session.ts'
+import { addInitCommand } from '../../deploy/init/init.ts'
 import { type Format, isText, print, printResult, printRows, printStatus } from '../../output.ts'
 import { addRebalanceCommand } from '../placement/rebalance.ts'
 import { addVoterCommands } from '../placement/voter.ts'
@@ -41,7 +42,8 @@ const SILENT_MS = 3000
 export function addClusterCommands(program: Command): void {
   const group = program
     .command('cluster')
-    .description('Inspect and rebalance the cluster, and manage its features and metadata quorum')
+    .description('Prepare, inspect and rebalance a cluster, and manage its features and quorum')
+  addInitCommand(group)
   withSharedOptions(
     group.command('info').description('Show the cluster ID and the brokers'),
   ).action((options: SharedOptions) => withCluster(options, info))

@@ -1,14 +1,10 @@
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
-import { skip } from '../../../base/testing/skip.ts'
-import { skipWithout } from '../../../base/testing/skip-without.ts'
 import { readCertificates } from '../../../proto/certificates.ts'
 import { addCertsCommands } from './certs.ts'
 
@@ -55,13 +51,13 @@ describe('cli/commands/security/certs', () => {
     assert.throws(() => certificatesOf('client-app.pem', 1), UserError)
   })
 
-  it('signs with a CA that certs.sh created', function () {
-    if (process.platform === 'win32') skip(this, 'certs.sh needs a POSIX system')
-    skipWithout(this, 'sh', 'openssl')
-    const script = new URL('../../../../deploy/local/certs.sh', import.meta.url)
-    execFileSync('sh', [fileURLToPath(script), directory, 'abc', '1'])
+  it('signs with a CA that OpenSSL created', () => {
+    const url = new URL('../../../../cli/deploy/init/testdata/script-ca.json', import.meta.url)
+    const files: Record<string, string> = JSON.parse(readFileSync(url, 'utf8'))
+    for (const name of ['ca.key', 'ca.pem']) writeFileSync(join(directory, name), files[name]!)
     certs('node', '2')
-    assert.deepEqual(certificatesOf('node-2.pem', 2).identity, { clusterId: 'abc', nodeId: 2 })
+    const identity = { clusterId: files['cluster-id'], nodeId: 2 }
+    assert.deepEqual(certificatesOf('node-2.pem', 2).identity, identity)
   })
 
   it('writes nothing if an argument is invalid, and never replaces a CA', () => {

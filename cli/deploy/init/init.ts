@@ -1,0 +1,238 @@
+/**
+ * odradek cluster init: writes the settings, certificates and passwords of a secure cluster
+ * (docs/operate/deploy.md). It validates everything before it writes the first file.
+ */
+import { chmodSync, existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Command } from 'commander'
+import { hostPort } from '../../../base/address.ts'
+import { UserError } from '../../../base/errors.ts'
+import { realRandom } from '../../../base/real/random.ts'
+import { commandOf } from '../../../base/shell-command.ts'
+import { newUuid } from '../../../kafka/metadata/identity/meta-properties.ts'
+import { EXIT } from '../../client/session.ts'
+import {
+  type Authority,
+  clusterIdOf,
+  createAuthority,
+  daysOf,
+  daysOption,
+  issueForNode,
+  readAuthority,
+} from '../../commands/security/authority.ts'
+import { print, printStatus } from '../../output.ts'
+import { onFile, replaceFile } from '../../private-files.ts'
+import { SETTINGS_FILE } from '../../server/settings-file.ts'
+import { PACKAGE_ROOT } from '../package-copy.ts'
+import { kafkaAddress, type Member, mergeMembers, parseMembers } from './members.ts'
+import { newPassword } from './secure-settings.ts'
+import {
+  CA_CERTIFICATE,
+  type ClusterPlan,
+  clientProperties,
+  NODE_CERTIFICATE,
+  prometheusConfiguration,
+  RULE_FILES,
+  SCRAPER_PASSWORD,
+  serverProperties,
+} from './templates.ts'
+
+export interface InitOptions {
+  readonly dir: string
+  readonly days: string
+}
+
+const CLUSTER_ID = 'cluster-id'
+const ADMIN_PASSWORD = 'admin-password'
+const CLIENT_FILE = 'client.properties'
+const MEMBERS = 'nodes.json'
+/** The files that the Helm chart's Secret has besides the certificates of the nodes. */
+const SECRET_FILES = [CA_CERTIFICATE, CLUSTER_ID, ADMIN_PASSWORD, SCRAPER_PASSWORD, CLIENT_FILE]
+
+export function addInitCommand(group: Command): void {
+  group
+    .command('init')
+    .description(
+      'Write the settings, certificates and passwords of a secure cluster. Run it again to renew ' +
+        'the certificates or to add a node',
+    )
+    .argument(
+      '[nodes...]',
+      'Each node as ID=HOST[:PORT][,HOST...] (default: those of earlier runs)',
+    )
+    .option('--dir <directory>', 'Directory for the files', 'secrets')
+    .addOption(daysOption())
+    .action((nodes: string[], options: InitOptions) => {
+      report(options.dir, initCluster(nodes, options))
+    })
+}
+
+interface Outcome {
+  readonly known: readonly Member[]
+  /** The nodes that have new certificates. */
+  readonly named: readonly Member[]
+}
+
+export function initCluster(nodes: readonly string[], options: InitOptions): Outcome {
+  const { dir } = options
+  const days = daysOf(options.days)
+  const known = readMembers(dir)
+  const named = nodes.length === 0 ? known : parseMembers(nodes, known)
+  if (named.length === 0) throw usage('name the nodes, as in 1=10.0.0.1 2=10.0.0.2 3=10.0.0.3')
+  const members = mergeMembers(known, named)
+  expectPrivate(dir)
+  const existing = readAuthority(dir)
+  if (existing === undefined && known.length > 0) {
+    throw usage(`${dir} lacks the CA that the nodes trust: restore ca.key and ca.pem`)
+  }
+  const plan = { ...credentialsIn(dir, existing), members }
+  const before = { ...plan, members: known }
+  const { clusterId } = plan
+  const write = (path: string, text: string) => replaceFile(join(dir, path), text)
+
+  if (isEmpty(dir)) {
+    write('.gitignore', '*\n')
+    onFile(dir, () => chmodSync(dir, 0o700))
+  }
+  const authority = existing ?? createAuthority(dir, clusterId)
+  // While a CA is being replaced, the file has more certificates than that of `authority`.
+  const trusted = read(join(dir, CA_CERTIFICATE))
+  write(CLUSTER_ID, clusterId)
+  write(ADMIN_PASSWORD, plan.adminPassword)
+  write(SCRAPER_PASSWORD, plan.scraperPassword)
+  write(CLIENT_FILE, clientProperties(plan, trusted))
+  for (const member of members) {
+    const folder = folderOf(dir, member)
+    const file = join(folder, SETTINGS_FILE)
+    const isNamed = named.includes(member)
+    // The folder of another node may have been moved to its machine.
+    if (!isNamed && !existsSync(file)) continue
+    const old = known.find(({ nodeId }) => nodeId === member.nodeId)
+    update(file, old && serverProperties(before, old), serverProperties(plan, member))
+    if (!isNamed) continue
+    const certificate = issueForNode(authority, { ...member, clusterId }, days)
+    replaceFile(join(folder, CA_CERTIFICATE), trusted)
+    replaceFile(join(folder, NODE_CERTIFICATE), certificate)
+    if (isPod(member)) write(`kubernetes/node-${member.nodeId}.pem`, certificate)
+  }
+  const scraping = known.length === 0 ? undefined : prometheusConfiguration(before)
+  update(join(dir, 'prometheus/prometheus.yml'), scraping, prometheusConfiguration(plan))
+  copy([CA_CERTIFICATE, SCRAPER_PASSWORD], dir, join(dir, 'prometheus'))
+  copy(RULE_FILES, join(PACKAGE_ROOT, 'deploy/prometheus'), join(dir, 'prometheus'))
+  if (members.some(isPod)) copy(SECRET_FILES, dir, join(dir, 'kubernetes'))
+  write(MEMBERS, `${JSON.stringify(members, null, 2)}\n`)
+  return { known, named }
+}
+
+const folderOf = (dir: string, { nodeId }: Member): string => join(dir, `node-${nodeId}`)
+const isPod = ({ hosts }: Member): boolean => hosts.some((host) => host.endsWith('.svc'))
+
+function readMembers(dir: string): Member[] {
+  const file = join(dir, MEMBERS)
+  if (!existsSync(file)) return []
+  const text = read(file)
+  try {
+    return (JSON.parse(text) as Member[]).map((one) => ({ ...one, hosts: [...one.hosts] }))
+  } catch (cause) {
+    throw new UserError(`${file} is not a list of nodes: restore it`, EXIT.failure, { cause })
+  }
+}
+
+const isEmpty = (dir: string): boolean =>
+  !existsSync(dir) || onFile(dir, () => readdirSync(dir)).length === 0
+
+/** Keys must not be spread among other files, such as those of a project. */
+function expectPrivate(dir: string): void {
+  if (isEmpty(dir) || process.platform === 'win32' || (statSync(dir).mode & 0o077) === 0) return
+  throw usage(`other users can read ${dir}: name a new directory with --dir, or chmod 700 it`)
+}
+
+/** Returns the values that the directory has, and generates the others. */
+function credentialsIn(
+  dir: string,
+  authority: Authority | undefined,
+): Omit<ClusterPlan, 'members'> {
+  const kept = (name: string, form: RegExp, expected: string): string | undefined => {
+    const file = join(dir, name)
+    if (!existsSync(file)) return undefined
+    const value = read(file).trim()
+    if (form.test(value)) return value
+    throw usage(`${file} must contain ${expected}`)
+  }
+  const password = (name: string): string => {
+    const value = kept(name, /^[\w-]+$/, "only letters, digits, '-' and '_'")
+    if (value !== undefined || !existsSync(join(dir, MEMBERS))) return value ?? newPassword()
+    throw usage(`${join(dir, name)} is missing: write the current password to it`)
+  }
+  return {
+    clusterId:
+      kept(CLUSTER_ID, /^[\w-]{22}$/, 'a cluster ID, which has 22 base64url characters') ??
+      (authority && clusterIdOf(authority)) ??
+      newUuid(realRandom),
+    adminPassword: password(ADMIN_PASSWORD),
+    scraperPassword: password(SCRAPER_PASSWORD),
+  }
+}
+
+/**
+ * Writes a file that its owner may have edited. `before` and `after` are the generated texts of the
+ * last run and of this one. Only the lines that differ between them, and were not edited, change.
+ */
+function update(file: string, before: string | undefined, after: string): void {
+  if (!existsSync(file)) {
+    replaceFile(file, after)
+    return
+  }
+  const [old, wanted] = [(before ?? after).split('\n'), after.split('\n')]
+  const [removed, added] = [
+    old.filter((line) => !wanted.includes(line)),
+    wanted.filter((line) => !old.includes(line)),
+  ]
+  if (removed.length + added.length === 0) return
+  const text = read(file)
+  if (text === before) {
+    replaceFile(file, after)
+    return
+  }
+  const lines = text.split(/\r?\n/)
+  if (removed.length === added.length && removed.every((line) => lines.includes(line))) {
+    replaceFile(file, lines.map((line) => added[removed.indexOf(line)] ?? line).join('\n'))
+  } else printStatus(`warning: ${file} was edited, so set these yourself:\n${added.join('\n')}`)
+}
+
+function copy(names: readonly string[], from: string, to: string): void {
+  for (const name of names) replaceFile(join(to, name), read(join(from, name)))
+}
+
+function report(dir: string, { known, named }: Outcome): void {
+  for (const member of named) print(folderOf(dir, member))
+  const added = named.filter(({ nodeId }) => !known.some((one) => one.nodeId === nodeId))
+  const client = join(dir, CLIENT_FILE)
+  const access = ['-b', hostPort(kafkaAddress((known[0] ?? named[0])!)), '--command-config', client]
+  if (named.some(isPod)) {
+    printStatus(`${join(dir, 'kubernetes')} has the files for the Secret of the Helm chart`)
+    return
+  }
+  if (added.length < named.length) {
+    printStatus(
+      `copy each renewed ${NODE_CERTIFICATE} to its node, which loads it without a restart`,
+    )
+  }
+  if (added.length === 0) return
+  const ids = added.map(({ nodeId }) => String(nodeId))
+  const next =
+    known.length === 0
+      ? [
+          commandOf('odradek cluster health', [], access),
+          commandOf('prometheus', [], [`--config.file=${join(dir, 'prometheus/prometheus.yml')}`]),
+        ]
+      : [commandOf('odradek node add', ids, access)]
+  printStatus(
+    'copy each new folder to its machine, and run `odradek start FOLDER` there. Then run:',
+  )
+  for (const command of next) printStatus(`  ${command}`)
+  printStatus(`keep ${dir}, whose CA you need to renew the certificates and to add nodes`)
+}
+
+const read = (file: string): string => onFile(file, () => readFileSync(file, 'utf8'))
+const usage = (message: string) => new UserError(message, EXIT.usage)
