@@ -9,6 +9,7 @@ import { createCipheriv, createDecipheriv, createHash, createHmac } from 'node:c
 import { UserError } from '../errors.ts'
 
 const CIPHER = 'aes-256-gcm'
+export const KEY_COMMAND = `node -p "crypto.randomBytes(32).toString('base64')"`
 const KEY_BYTES = 32
 const MARK = Buffer.from('sealed1:')
 const ID_BYTES = 4
@@ -33,8 +34,7 @@ export class Vault {
       .map((line) => {
         const bytes = Buffer.from(line, 'base64')
         if (bytes.length !== KEY_BYTES) {
-          const how =
-            'each line must be 32 bytes in base64, as printed by `openssl rand -base64 32`'
+          const how = `each line must be 32 bytes in base64, as printed by: ${KEY_COMMAND}`
           throw new UserError(`secrets.key.file contains an invalid key: ${how}`)
         }
         return { id: createHash('sha256').update(bytes).digest().subarray(0, ID_BYTES), bytes }

@@ -1,5 +1,5 @@
 /**
- * The README's deployment: three machines, each a network namespace with a disk of its own. This
+ * The manual's open deployment: three machines, each a network namespace with a disk of its own. This
  * process is a fourth machine, on which the clients, the commands and Prometheus run.
  */
 import assert from 'node:assert/strict'
@@ -29,7 +29,7 @@ export async function end(child: ChildProcess, signal: NodeJS.Signals = 'SIGTERM
 }
 
 export interface NodeOptions {
-  /** Further lines of the properties file, which replace those of the README. */
+  /** Further lines of the properties file, which replace those of the manual. */
   readonly settings?: readonly string[]
   /** The arguments of `node` that precede `start`. */
   readonly program?: readonly string[]
@@ -79,7 +79,9 @@ export class Site {
   }
 
   async start(id: number, { settings = [], program = [PROGRAM] }: NodeOptions = {}): Promise<void> {
-    const printed = /```properties\n([^`]+)\n```/.exec(read('README.md'))![1]!.split('\n')
+    const printed = /```properties\n([^`]+)\n```/
+      .exec(read('docs/operate/deploy.md'))![1]!
+      .split('\n')
     const lines = [
       ...printed,
       `node.id=${id}`,

@@ -10,11 +10,11 @@ import { freePort } from '../../base/testing/free-ports.ts'
 import { PROGRAM } from '../../base/testing/program.ts'
 import { skipWithout } from '../../base/testing/skip-without.ts'
 import { until } from '../../base/testing/until.ts'
+import { freeDevPort } from '../../cli/dev/testing/free-port.ts'
 import { connect, json, string, topic } from '../../libraries/client/client.ts'
 import { queue } from '../../libraries/queue/queue.ts'
-import { avro, schemaRegistry } from '../../libraries/schemas/schemas.ts'
+import { avro, type RegistryError, schemaRegistry } from '../../libraries/schemas/schemas.ts'
 import { app } from '../../libraries/streams/app.ts'
-import { freeDevPort } from '../../cli/dev/testing/free-port.ts'
 
 describe('operations/cluster-init', function () {
   this.timeout('3m')
@@ -77,7 +77,7 @@ describe('operations/cluster-init', function () {
     const ca = readFileSync(join(cwd, 'secrets/ca.pem'), 'utf8')
     await assert.rejects(
       avro(schemaRegistry({ url, ca }), options),
-      /401|uthenticat|credentials|login/,
+      (error: RegistryError) => error.status === 401,
     )
     assert.throws(() => schemaRegistry({ url: 'http://registry.invalid', configFile }), /https:/)
   })

@@ -8,7 +8,7 @@ import { blockOf, GuideCluster } from './guide-cluster.ts'
 describe('teams/recipes', function () {
   this.timeout('4m')
 
-  for (const page of ['README.md', 'docs/operate/security.md']) {
+  for (const page of ['docs/operate/deploy.md', 'docs/operate/security.md']) {
     it(`${page} survives the loss of a disk`, async () => {
       await using nodes = new GuideCluster(blockOf(page, 'controller.quorum.voters'))
       await nodes.start()

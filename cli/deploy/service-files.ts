@@ -16,8 +16,8 @@ import {
 import { dirname, join, resolve } from 'node:path'
 import type { Settings } from '../../kafka/config/settings.ts'
 import { printStatus } from '../output.ts'
-import { parseVariables } from '../server/launch.ts'
-import { readSettingsFile } from '../server/settings-file.ts'
+import { isNodeFolder, readSettingsFile, settingsFileIn } from '../server/settings-file.ts'
+import { CA_CERTIFICATE, NODE_CERTIFICATE } from './init/templates.ts'
 import { copyPackage, PACKAGE_ROOT } from './package-copy.ts'
 
 export const FIRST_NAME = 'odradek'
@@ -75,23 +75,19 @@ export class ServiceFiles {
     return text.replaceAll(NAME_IN_TEMPLATE, this.name)
   }
 
-  /** The variables that the secure variant adds to the unit. */
-  secureEnvironment(secrets: string): Record<string, string> {
-    return {
-      ...parseVariables(this.template('secure.conf').replaceAll(/^Environment=/gm, '')),
-      ...parseVariables(readSettingsFile(join(secrets, 'node.env'))),
-    }
-  }
-
-  /** Returns the contents of the secure variant's files by path. Throws UserError. */
-  secureFiles(secrets: string, nodeId: number): [path: string, text: string][] {
-    const secret = (name: string) => readSettingsFile(join(secrets, name))
-    return [
-      [`/etc/${this.name}/node.env`, secret('node.env')],
-      [`/etc/${this.name}/ca.pem`, secret('ca.pem')],
-      [`/etc/${this.name}/node.pem`, secret(`node-${nodeId}.pem`)],
-      [`${this.#administratorUnit}.d/secure.conf`, this.template('secure.conf')],
-    ]
+  /**
+   * Returns the contents of the files to install, by path. `source` is a properties file, or a
+   * node's folder, whose certificates go next to the settings. Throws UserError.
+   */
+  filesFrom(source: string): [path: string, text: string][] {
+    if (!isNodeFolder(source)) return [[this.settingsFile, readSettingsFile(source)]]
+    let settings = readSettingsFile(settingsFileIn(source))
+    const certificates = [NODE_CERTIFICATE, CA_CERTIFICATE].map((name): [string, string] => {
+      const path = join(dirname(this.settingsFile), name)
+      settings = settings.replaceAll(new RegExp(`(?<=\\.location *= *)${name}$`, 'gm'), path)
+      return [path, readSettingsFile(join(source, name))]
+    })
+    return [...certificates, [this.settingsFile, settings]]
   }
 
   /** Copies the program next to the installed one, without affecting a running node. */

@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { skip } from '../../base/testing/skip.ts'
 import { loadSettings } from '../../kafka/config/load.ts'
 import { withChecksum } from '../../kafka/metadata/identity/meta-properties.ts'
 import { parseUnits } from '../server/launch.ts'
-import { expectSeparate, expectUsableDirectories } from './service.ts'
+import { initCluster } from './init/init.ts'
+import { expectSameData, expectSeparate, expectUsableDirectories } from './service.ts'
 import { ServiceFiles } from './service-files.ts'
 
 function check(text: string, properties = ''): void {
@@ -24,9 +25,32 @@ describe('cli/deploy/service', () => {
 
   it('gives a further node its own paths, and the same user', () => {
     const files = new ServiceFiles('odradek-2')
-    const text = files.template('odradek.service') + files.template('secure.conf')
+    const text = files.template('odradek.service')
     assert.doesNotMatch(text, /\/(etc|opt|run|lib)\/odradek(?!-2)/)
     assert.match(text, /^User=odradek\n.*\nStateDirectory=odradek-2$/m)
+  })
+
+  it("installs a node's folder, unless that would leave its data behind", () => {
+    const dir = mkdtempSync(join(tmpdir(), 'odradek-service-'))
+    try {
+      initCluster(['2=10.0.0.2'], { dir, days: '1' })
+      const [files, folder] = [new ServiceFiles('odradek-2'), join(dir, 'node-2')]
+      const written = new Map(files.filesFrom(folder))
+      const load = (text: string) => loadSettings({ file: { path: 'server.properties', text } })
+      const settings = load(written.get(files.settingsFile)!)
+      assert.match(written.get(settings.text('ssl.keystore.location'))!, /PRIVATE KEY/)
+      assert.match(written.get(settings.text('ssl.truststore.location'))!, /CERTIFICATE/)
+      const install = (installed?: string) => () =>
+        expectSameData(folder, { files, settings }, installed ? load(installed) : undefined)
+      install()()
+      writeFileSync(join(dir, 'meta.properties'), '')
+      assert.throws(install(`node.id=2\nlog.dirs=${dir}`), /set log\.dirs/)
+      mkdirSync(join(folder, 'data'))
+      writeFileSync(join(folder, 'data/meta.properties'), '')
+      assert.throws(install(), /set log\.dirs/)
+    } finally {
+      rmSync(dir, { recursive: true })
+    }
   })
 
   it('rejects a node that shares a directory or a port with another', () => {

@@ -18,7 +18,12 @@ import { commandConfigOption, EXIT, timeoutOf, withAnyCluster } from '../client/
 import { printStatus } from '../output.ts'
 import { launchOf, launchOfUnit, unitOf } from '../server/launch.ts'
 import { hiddenDirectoryText, isHiddenBy, type Sandbox } from '../server/sandbox.ts'
-import { readSettingsFile, settingsOfLaunch } from '../server/settings-file.ts'
+import {
+  isNodeFolder,
+  readSettingsFile,
+  settingsFileIn,
+  settingsOfLaunch,
+} from '../server/settings-file.ts'
 import { STARTING } from '../server/systemd.ts'
 import {
   addUser,
@@ -29,7 +34,6 @@ import {
 } from './service-files.ts'
 
 interface InstallOptions {
-  readonly secrets?: string
   readonly bootstrap?: string
   readonly commandConfig?: string
   readonly allowDowntime?: boolean
@@ -52,11 +56,11 @@ export function addServiceCommands(program: Command): void {
     .description('Run a node as a systemd service')
     .command('install [file]')
     .description(
-      'Install this version and the properties file, and start the node. A running node is ' +
+      'Install this version and a properties file or a folder from `cluster init`, and start ' +
+        'the node. A running node is ' +
         'restarted only if the cluster can do without it. Without a file, upgrade every node of ' +
         'this machine in turn',
     )
-    .option('--secrets <directory>', 'Secure the node with the files that secrets.sh has generated')
     .option('--allow-downtime', 'Restart the node even if partitions or the quorum depend on it')
     .option('-b, --bootstrap <addresses>', 'Brokers to ask; by default, this node and the voters')
     .addOption(commandConfigOption())
@@ -72,23 +76,19 @@ async function install(file: string | undefined, options: InstallOptions): Promi
   // A node that has been removed from the cluster must not be started again.
   const inUse = installed.filter(({ name }) => installed.length === 1 || isInUse(name))
   const isUpgrade = file === undefined && inUse.length > 0
-  for (const files of isUpgrade ? inUse : [serviceFor(file, installed, options.secrets)]) {
+  for (const files of isUpgrade ? inUse : [serviceFor(file && settingsFileIn(file), installed)]) {
     await installNode(files, file, options)
   }
 }
 
 /** A file with another node ID than those of the installed nodes adds a node to the machine. */
-function serviceFor(
-  file: string | undefined,
-  installed: readonly ServiceFiles[],
-  secrets: string | undefined,
-): ServiceFiles {
+function serviceFor(file: string | undefined, installed: readonly ServiceFiles[]): ServiceFiles {
   const first = new ServiceFiles(FIRST_NAME)
   if (file === undefined || installed.length === 0) return first
   const own = installed.find(({ settingsFile }) => settingsFile === resolve(file))
   if (own !== undefined) return own
   // The file may be valid only with the variables of a unit, so only its ID is read here.
-  const nodeId = nodeIdIn(file) ?? settingsToInstall(first, file, secrets).nodeId
+  const nodeId = nodeIdIn(file) ?? settingsToInstall(first, file).nodeId
   const idOf = (one: ServiceFiles) => runningSettings(one)?.nodeId ?? nodeIdIn(one.settingsFile)
   const same = installed.find((one) => (idOf(one) ?? nodeId) === nodeId)
   return same ?? new ServiceFiles(`${FIRST_NAME}-${nodeId}`)
@@ -102,16 +102,16 @@ function nodeIdIn(file: string): number | undefined {
 
 async function installNode(files: ServiceFiles, file: string | undefined, options: InstallOptions) {
   const { name, settingsFile } = files
-  const { secrets } = options
-  const settings = settingsToInstall(files, file ?? settingsFile, secrets)
+  const settings = settingsToInstall(files, settingsFileIn(file ?? settingsFile))
+  if (file !== undefined && isNodeFolder(file))
+    expectSameData(file, { files, settings }, runningSettings(files))
   for (const other of installedServices()) {
     const theirs = other.name === name ? undefined : runningSettings(other)
     if (theirs !== undefined)
       expectSeparate({ files, settings }, { files: other, settings: theirs })
   }
   expectUsableDirectories({ files, settings }, unitOf(settingsFile) ?? SANDBOX)
-  const written = secrets === undefined ? [] : files.secureFiles(secrets, settings.nodeId)
-  if (file !== undefined) written.push([settingsFile, readSettingsFile(file)])
+  const written = file === undefined ? [] : files.filesFrom(file)
   files.stageProgram()
   const wasRunning = property(name, 'MainPID') !== '0'
   const isChecked = wasRunning && options.allowDowntime !== true
@@ -147,6 +147,28 @@ async function installNode(files: ServiceFiles, file: string | undefined, option
   }
   const status = property(name, 'StatusText')
   printStatus(`node ${settings.nodeId} is installed and running as ${name}.service: ${status}`)
+}
+
+/**
+ * Throws UserError if the service would start without the data of a node that has already run, in
+ * its folder or with the `installed` settings.
+ */
+export function expectSameData(
+  folder: string,
+  { files, settings }: Installation,
+  installed: Settings | undefined,
+): void {
+  const wanted = files.dataDirectoriesOf(settings)
+  const left = [
+    ...settings.logDirectories.map((one) => resolve(folder, one)),
+    ...(installed === undefined ? [] : files.dataDirectoriesOf(installed)),
+  ].find((one) => !wanted.includes(one) && existsSync(join(one, 'meta.properties')))
+  if (left === undefined) return
+  throw new UserError(
+    `the node's data is in ${left}, but the service would use ${wanted[0]}: move the data, or ` +
+      `set log.dirs in ${settingsFileIn(folder)}`,
+    EXIT.usage,
+  )
 }
 
 /** Throws UserError if two nodes of this machine would share a directory or an address. */
@@ -216,22 +238,17 @@ function expectSystemd(): void {
 }
 
 /** Validates the file with the environment that the unit will have. Throws UserError. */
-function settingsToInstall(
-  files: ServiceFiles,
-  file: string,
-  secrets: string | undefined,
-): Settings {
+function settingsToInstall(files: ServiceFiles, file: string): Settings {
   const unit = unitOf(files.settingsFile)
   const launch = unit ? launchOfUnit(unit, file) : { ...launchOf(file, {}), environment: {} }
-  const secure = secrets === undefined ? {} : files.secureEnvironment(secrets)
-  return settingsOfLaunch({ ...launch, environment: { ...launch.environment, ...secure } })
+  return settingsOfLaunch(launch)
 }
 
 /** A unit that keeps no copy leaves only the installed file, which may be invalid by now. */
 function runningSettings(files: ServiceFiles): Settings | undefined {
   try {
     const file = [files.runningSettingsFile].find(existsSync) ?? files.settingsFile
-    return settingsToInstall(files, file, undefined)
+    return settingsToInstall(files, file)
   } catch (error) {
     if (error instanceof UserError) return undefined
     throw error
@@ -240,16 +257,15 @@ function runningSettings(files: ServiceFiles): Settings | undefined {
 
 function withNode(
   { nodeId, voters, advertisedListeners: [own] }: Settings,
-  { bootstrap, secrets, commandConfig }: InstallOptions,
+  { bootstrap, commandConfig }: InstallOptions,
   work: (cluster: Cluster, nodeId: number) => Promise<void>,
 ): Promise<void> {
-  const credentials = commandConfig ?? (secrets && join(secrets, 'client.properties'))
   // The voters usually serve clients on the same port, and respond while this node is starting.
   const hosts = new Set([own?.host || '127.0.0.1', ...voters.map(({ host }) => host)])
   const addresses = [...hosts].map((host) => hostPort({ host, port: own?.port ?? 9092 }))
   const access = {
     bootstrap: bootstrap ?? addresses.join(','),
-    ...(credentials && { commandConfig: credentials }),
+    ...(commandConfig && { commandConfig }),
   }
   return withAnyCluster({ ...access, output: 'text', timeout: REQUEST_MS }, (cluster) =>
     work(cluster, nodeId),

@@ -22,6 +22,9 @@ export const SETTINGS_FILE = 'server.properties'
 
 export const isNodeFolder = (path: string): boolean => existsSync(join(path, SETTINGS_FILE))
 
+export const settingsFileIn = (path: string): string =>
+  isNodeFolder(path) ? join(path, SETTINGS_FILE) : path
+
 /** Loads the settings for `start` and for every command that acts on a node. Throws UserError. */
 export function settingsOfLaunch({ file, environment, flags, profile }: Launch): Settings {
   const text = readSettingsFile(file)

@@ -1,66 +1,76 @@
-# An overlay for compose.yaml that adds TLS and SASL for clients, mutual TLS between nodes, ACLs and
-# HTTP authentication. Run from the root of the repository:
-#   deploy/local/secrets.sh secrets 1=node1,localhost 2=node2,localhost 3=node3,localhost
+# An overlay for compose.yaml that runs the folders of `odradek cluster init`. Run from the root of
+# the repository:
+#   npx odradek cluster init 1=node1,localhost 2=node2,localhost 3=node3,localhost
 #   docker compose -f deploy/compose/compose.yaml -f deploy/compose/secure.yaml up -d --build
-# To use another secrets directory, set SECRETS to its absolute path.
+# To use another directory than `secrets`, set SECRETS to its absolute path.
+x-after-copy: &after-copy
+  depends_on:
+    secrets: {condition: service_completed_successfully}
+
 x-node: &node
-  env_file: ['${SECRETS:-../../secrets}/node.env']
+  <<: *after-copy
+  command: [start, /etc/odradek/node]
+  # compose.yaml replaces the listeners of the folders with one for each network.
   environment:
     ODRADEK_LISTENER_SECURITY_PROTOCOL_MAP: INSIDE:SASL_SSL,OUTSIDE:SASL_SSL,CONTROLLER:SSL
-    ODRADEK_SASL_ENABLED_MECHANISMS: SCRAM-SHA-512
-    ODRADEK_SSL_KEYSTORE_TYPE: PEM
-    ODRADEK_SSL_KEYSTORE_LOCATION: /run/secrets/node.pem
-    ODRADEK_SSL_TRUSTSTORE_TYPE: PEM
-    ODRADEK_SSL_TRUSTSTORE_LOCATION: /run/secrets/ca.pem
-    ODRADEK_AUTHORIZER_CLASS_NAME: org.apache.kafka.metadata.authorizer.StandardAuthorizer
-    ODRADEK_SUPER_USERS: User:admin
-    ODRADEK_HTTP_LOGIN: 'true'
+    ODRADEK_LOG_DIRS: /var/lib/odradek/data
+    ODRADEK_HTTP_ADDRESS: ':9644'
 
 x-client: &client
+  <<: *after-copy
   environment:
-    ODRADEK_COMMAND_CONFIG: /run/secrets/client.properties
-  secrets: [client.properties]
+    ODRADEK_COMMAND_CONFIG: /etc/odradek/client/client.properties
+  volumes: ['client:/etc/odradek/client:ro']
 
 services:
-  node1:
-    <<: *node
-    secrets: [ca.pem, {source: node-1.pem, target: node.pem}]
-  node2:
-    <<: *node
-    secrets: [ca.pem, {source: node-2.pem, target: node.pem}]
-  node3:
-    <<: *node
-    secrets: [ca.pem, {source: node-3.pem, target: node.pem}]
-
-  # Creates the user for Prometheus and exits. HTTP is not encrypted, so Prometheus must not use the
-  # super user.
-  metrics-user:
+  # Only their owner can read the files on the host, and the containers run as other users. This
+  # service gives each of them a copy of its own files, and exits.
+  secrets:
     image: ${ODRADEK_IMAGE:-odradek:local}
-    depends_on: [node1, node2, node3]
-    init: true
-    restart: on-failure
+    user: '0:0'
+    network_mode: none
+    read_only: true
     healthcheck: {disable: true}
-    environment:
-      ODRADEK_BOOTSTRAP: node1:29092,node2:29092,node3:29092
-      ODRADEK_COMMAND_CONFIG: /run/secrets/client.properties
-    secrets: [client.properties, metrics-password]
+    volumes:
+      - ${SECRETS:-../../secrets}:/from:ro
+      - node1:/to/node-1
+      - node2:/to/node-2
+      - node3:/to/node-3
+      - client:/to/client
+      - scraper:/to/prometheus
     entrypoint: [sh, -ec]
     command:
       - |
-        odradek user add metrics --password-stdin </run/secrets/metrics-password
-        odradek acl allow describe --user metrics --cluster --topic '*' --group '*'
+        cd /from
+        for node in node-1 node-2 node-3; do
+          install -m600 -o10001 -t /to/$$node $$node/server.properties $$node/node.pem $$node/ca.pem
+        done
+        install -m600 -o10001 -t /to/client client.properties
+        install -m600 -o65534 -t /to/prometheus prometheus/ca.pem prometheus/metrics-password
+
+  node1:
+    <<: *node
+    volumes: ['node1:/etc/odradek/node:ro']
+  node2:
+    <<: *node
+    volumes: ['node2:/etc/odradek/node:ro']
+  node3:
+    <<: *node
+    volumes: ['node3:/etc/odradek/node:ro']
+
   prometheus:
-    volumes: ['./prometheus-secure.yml:/etc/prometheus/prometheus.yml:ro']
-    secrets: [metrics-password]
+    <<: *after-copy
+    volumes:
+      - ./prometheus-secure.yml:/etc/prometheus/prometheus.yml:ro
+      - scraper:/etc/prometheus/secrets:ro
 
   verify: *client
   demo-producer: *client
   demo-consumer: *client
 
-secrets:
-  ca.pem: {file: '${SECRETS:-../../secrets}/ca.pem'}
-  node-1.pem: {file: '${SECRETS:-../../secrets}/node-1.pem'}
-  node-2.pem: {file: '${SECRETS:-../../secrets}/node-2.pem'}
-  node-3.pem: {file: '${SECRETS:-../../secrets}/node-3.pem'}
-  client.properties: {file: '${SECRETS:-../../secrets}/client.properties'}
-  metrics-password: {file: '${SECRETS:-../../secrets}/metrics-password'}
+volumes:
+  node1:
+  node2:
+  node3:
+  client:
+  scraper:

@@ -3,7 +3,7 @@ import type { Clock } from '../../base/clock.ts'
 import type { Disk } from '../../base/disk.ts'
 import { messageOf, UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
-import { Vault } from '../../base/security/vault.ts'
+import { KEY_COMMAND, Vault } from '../../base/security/vault.ts'
 
 const POLL_AGAIN_MS = 10_000
 
@@ -23,7 +23,7 @@ export class KeyFile {
     this.#path = path
     if (!deps.disk.exists(path)) {
       throw new UserError(
-        `secrets.key.file: ${path} does not exist. Generate a key with: openssl rand -base64 32`,
+        `secrets.key.file: ${path} does not exist. Generate a key with: ${KEY_COMMAND}`,
       )
     }
     this.#modifiedMs = deps.disk.modifiedMs(path)

@@ -2,14 +2,12 @@
  * Runs the Compose deployment and tests internal and external clients, a killed node and a rolling
  * restart.
  */
-import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../../base/testing/free-ports.ts'
 import { PROGRAM } from '../../base/testing/program.ts'
 import { until } from '../../base/testing/until.ts'
 import { docker, tryDocker } from './engine.ts'
 import { inTemporary } from './files.ts'
-import type { ScrapeLogin } from './prometheus.ts'
 import { type Report, Skip } from './report.ts'
 import { rollingRestart } from './rolling.ts'
 import { checkSecured, makeSecrets } from './secured.ts'
@@ -155,12 +153,10 @@ export function checkSecuredCompose(report: Report, image: string, name: string)
         NODES.map((node) => `${node},localhost`),
       )
       compose = await Compose.open(image, `${name}-secured`, secrets)
-      await compose.do('up', '-d', '--no-build', ...NODES, 'metrics-user')
+      await compose.do('up', '-d', '--no-build', ...NODES)
       for (const node of NODES) {
         await compose.reaches(node, { format: '{{.State.Health.Status}}', wanted: 'healthy' })
       }
-      const format = '{{.State.Status}} with {{.State.ExitCode}}'
-      await compose.reaches('metrics-user', { format, wanted: 'exited with 0' })
       return undefined
     })
     if (compose === undefined) return
@@ -173,7 +169,7 @@ export function checkSecuredCompose(report: Report, image: string, name: string)
         bootstraps: [`localhost:${cluster.kafkaPorts[0]}`],
         httpPorts: cluster.httpPorts,
         clusterPort: 9093,
-        scrapeLogin: () => scrapeLogin(secrets),
+        httpHosts: NODES,
         runNode: (args) => cluster.do('exec', '-T', 'node1', 'node', ...args),
         drain: () => cluster.inside('node1', ['node', 'drain']),
         publicText: () => cluster.do('logs'),
@@ -184,13 +180,6 @@ export function checkSecuredCompose(report: Report, image: string, name: string)
       return undefined
     })
   })
-}
-
-function scrapeLogin(secrets: string): ScrapeLogin {
-  const text = readFileSync(join(ROOT, 'deploy/compose/prometheus-secure.yml'), 'utf8')
-  const match = /basic_auth: \{username: (\w+), password_file: \/run\/secrets\/(\S+)\}/.exec(text)
-  if (match === null) throw new Error('prometheus-secure.yml has no credentials')
-  return { username: match[1]!, password: readFileSync(join(secrets, match[2]!), 'utf8') }
 }
 
 async function bothListeners(compose: Compose): Promise<undefined> {

@@ -31,6 +31,9 @@ export interface Sample {
 export interface ScrapeLogin {
   readonly username: string
   readonly password: string
+  readonly caFile: string
+  /** The host in the certificate of each node. */
+  readonly hosts: readonly string[]
 }
 
 export class Prometheus {
@@ -53,13 +56,16 @@ export class Prometheus {
       rule_files: ['recording.yml', 'alerts.yml'].map((name) =>
         join(ROOT, 'deploy/prometheus', name),
       ),
-      scrape_configs: [
-        {
-          job_name: 'odradek',
-          basic_auth: login,
-          static_configs: [{ targets: httpPorts.map((port) => `127.0.0.1:${port}`) }],
-        },
-      ],
+      // Each node has a job of its own, because the name in its certificate is set for a job.
+      scrape_configs: httpPorts.map((port, k) => ({
+        job_name: `node-${k + 1}`,
+        static_configs: [{ targets: [`127.0.0.1:${port}`], labels: { job: 'odradek' } }],
+        ...(login && {
+          scheme: 'https',
+          basic_auth: { username: login.username, password: login.password },
+          tls_config: { ca_file: login.caFile, server_name: login.hosts[k] },
+        }),
+      })),
     }
     // JSON is valid YAML.
     writeFileSync(join(directory, 'prometheus.yml'), JSON.stringify(config))

@@ -5,12 +5,14 @@
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { checkServerIdentity } from 'node:tls'
 import { PROGRAM } from '../../base/testing/program.ts'
 import { until } from '../../base/testing/until.ts'
 import { EXIT } from '../../cli/client/session.ts'
+import { httpRequest } from '../../libraries/schemas/http-transport.ts'
 import { Prometheus, type ScrapeLogin } from './prometheus.ts'
 import type { Report } from './report.ts'
-import { must, need, ROOT, run } from './tools.ts'
+import { must, run } from './tools.ts'
 
 const WAIT_MS = 60_000
 /** Prints how a local port responds to a TLS connection without a client certificate. */
@@ -31,8 +33,8 @@ export interface SecuredCluster {
   readonly httpPorts: readonly number[]
   /** The inter-node port of the first node. */
   readonly clusterPort: number
-  /** Returns the credentials that the deployment gives to Prometheus. */
-  scrapeLogin(): ScrapeLogin
+  /** A host that the certificates of the nodes name, in the order of `httpPorts`. */
+  readonly httpHosts: readonly string[]
   /** Runs Node.js in the first node's environment, and returns its output. */
   runNode(args: readonly string[]): Promise<string>
   /** Runs `odradek node drain` for the first node. */
@@ -41,11 +43,10 @@ export interface SecuredCluster {
   publicText(): Promise<string>
 }
 
-/** Runs secrets.sh. `hosts[k]` has the comma-separated host names of node k + 1. */
+/** Runs `cluster init`. `hosts[k]` has the comma-separated host names of node k + 1. */
 export async function makeSecrets(directory: string, hosts: readonly string[]): Promise<void> {
-  need('openssl')
   const nodes = hosts.map((names, k) => `${k + 1}=${names}`)
-  await must('sh', [join(ROOT, 'deploy/local/secrets.sh'), directory, ...nodes])
+  await must(process.execPath, [PROGRAM, 'cluster', 'init', '--dir', directory, ...nodes])
 }
 
 /** Runs the checks. The first node is left drained. */
@@ -116,16 +117,27 @@ async function asksForCertificate(cluster: SecuredCluster): Promise<undefined> {
   assert.match(answer, /CERTIFICATE_REQUIRED/)
 }
 
+const scrapeLogin = (cluster: SecuredCluster): ScrapeLogin => ({
+  username: 'metrics',
+  password: secretOf(cluster, 'metrics-password'),
+  caFile: join(cluster.secrets, 'ca.pem'),
+  hosts: cluster.httpHosts,
+})
+
 async function guardsPages(cluster: SecuredCluster): Promise<undefined> {
-  const { username, password } = cluster.scrapeLogin()
-  for (const port of cluster.httpPorts) {
-    const statusOf = async (path: string, login?: string) => {
-      const response = await fetch(`http://127.0.0.1:${port}${path}`, {
-        headers: login === undefined ? {} : { authorization: `Basic ${btoa(login)}` },
+  const { username, password } = scrapeLogin(cluster)
+  const ca = secretOf(cluster, 'ca.pem')
+  for (const [k, port] of cluster.httpPorts.entries()) {
+    const statusOf = async (path: string, auth?: string) => {
+      const response = await httpRequest(new URL(`https://127.0.0.1:${port}${path}`), {
+        ca,
+        auth,
+        checkServerIdentity: (_, certificate) =>
+          checkServerIdentity(cluster.httpHosts[k]!, certificate),
+        agent: false,
         signal: AbortSignal.timeout(WAIT_MS),
       })
-      await response.arrayBuffer()
-      return response.status
+      return response.resume().statusCode
     }
     const statuses = {
       health: await statusOf('/livez'),
@@ -138,7 +150,7 @@ async function guardsPages(cluster: SecuredCluster): Promise<undefined> {
 }
 
 async function isScraped(cluster: SecuredCluster): Promise<undefined> {
-  const prometheus = await Prometheus.start(cluster.httpPorts, cluster.scrapeLogin())
+  const prometheus = await Prometheus.start(cluster.httpPorts, scrapeLogin(cluster))
   try {
     // Scrapes time out after one second, so on a busy machine they may not all succeed at once.
     const scraped = 'sum(max_over_time(up[5m]))'

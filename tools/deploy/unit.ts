@@ -3,8 +3,6 @@
  * process runs in the network of the first host.
  */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { until } from '../../base/testing/until.ts'
 import { EXIT } from '../../cli/client/session.ts'
 import { sleep } from '../rig/processes.ts'
@@ -30,12 +28,12 @@ const property = async (host: Host, name: string) =>
 const healthy = (flags = '') =>
   FIRST.run(`timeout 90 odradek cluster health --exit-when-healthy -b ${BOOTSTRAP} ${flags}`)
 
-function writeSettings(host: Host, protocol: string, more: readonly string[]): Promise<string> {
+function writeSettings(host: Host, more: readonly string[]): Promise<string> {
   const lines = [
     'process.roles=broker,controller',
     `node.id=${HOSTS.indexOf(host) + 1}`,
-    `listeners=${protocol}://:9092,CONTROLLER://:9093`,
-    `advertised.listeners=${protocol}://${host.address}:9092`,
+    'listeners=PLAINTEXT://:9092,CONTROLLER://:9093',
+    `advertised.listeners=PLAINTEXT://${host.address}:9092`,
     'controller.listener.names=CONTROLLER',
     `controller.quorum.voters=${HOSTS.map(({ address }, k) => `${k + 1}@${address}:9093`)}`,
     ...more,
@@ -48,7 +46,7 @@ export async function checkUnit(report: Report): Promise<void> {
     for (const host of HOSTS) {
       // One node keeps its data outside the unit's state directory.
       const data = host === THIRD ? '/srv/odradek' : '/var/lib/odradek'
-      await writeSettings(host, 'PLAINTEXT', [`log.dirs=${data}`])
+      await writeSettings(host, [`log.dirs=${data}`])
       await host.run(`${INSTALL} /root/server.properties`)
     }
     await healthy()
@@ -134,7 +132,7 @@ async function addsSecondNode(): Promise<undefined> {
 async function failsOnce(): Promise<undefined> {
   for (const line of [
     'log.retention.hour=1',
-    'http.address=:9644',
+    'super.users=User:admin',
     'cluster.id=AAAAAAAAAAAAAAAAAAAAAQ',
   ]) {
     await THIRD.run(`echo ${line} >>${FILE}`)
@@ -159,21 +157,13 @@ async function checkSecuredUnits(report: Report, secrets: string): Promise<void>
       HOSTS.map(({ address }) => address),
     )
     const archive = await must('sh', ['-c', 'tar -C "$0" -c . | base64', secrets])
-    for (const host of HOSTS) await host.run('systemctl stop odradek')
-    for (const host of HOSTS) {
+    for (const host of HOSTS)
+      await host.run('systemctl stop odradek; rm -rf /var/lib/odradek/* /srv/odradek')
+    for (const [k, host] of HOSTS.entries()) {
       await host.run('mkdir /root/secrets; base64 -d | tar -C /root/secrets -x', archive)
-      await writeSettings(host, 'SASL_SSL', [
-        'log.dirs=secured',
-        'http.address=:9644',
-        'http.insecure=true',
-      ])
-      await host.run(`${INSTALL} /root/server.properties --secrets /root/secrets`)
+      await host.run(`${INSTALL} /root/secrets/node-${k + 1}`)
     }
     await healthy(login)
-    const access = `-b ${BOOTSTRAP} ${login}`
-    await FIRST.run(`
-      odradek user add metrics --password-stdin ${access} </root/secrets/metrics-password
-      odradek acl allow describe --user metrics --cluster --topic '*' --group '*' ${access}`)
     return undefined
   })
   if (!isUp) return
@@ -185,12 +175,11 @@ async function checkSecuredUnits(report: Report, secrets: string): Promise<void>
     await THIRD.run(`odradek doctor ${FILE} ${login}; systemctl stop odradek`)
     const { stderr } = await THIRD.try(`sudo -u odradek odradek cluster recover ${FILE}`)
     await THIRD.run('systemctl start odradek')
-    // The command can learn this only with the certificates that the unit names.
+    // The command can learn this only with the installed certificates.
     assert.match(stderr, /quorum is working/)
     await healthy(login)
     return undefined
   })
-  const password = readFileSync(join(secrets, 'metrics-password'), 'utf8')
   const addresses = HOSTS.map(({ address }) => address)
   await withForwardedPorts(addresses, 9644, (httpPorts) =>
     checkSecured(report, form, {
@@ -198,7 +187,7 @@ async function checkSecuredUnits(report: Report, secrets: string): Promise<void>
       bootstraps: [`${FIRST.address}:9092`],
       httpPorts,
       clusterPort: 9093,
-      scrapeLogin: () => ({ username: 'metrics', password }),
+      httpHosts: addresses,
       runNode: (args) => must(process.execPath, args),
       drain: () => FIRST.run('odradek node drain'),
       async publicText() {

@@ -7,7 +7,6 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { planNodes } from '../../cli/dev/dev-node.ts'
-import { loadSettings } from '../../kafka/config/load.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { printedExamples } from './examples.ts'
 
@@ -69,11 +68,5 @@ describe('README.md', () => {
         `.odradek/${id}`,
       ]),
     )
-  })
-
-  it('has a properties file that a node accepts', () => {
-    const [text] = codeBlocks('properties')
-    const settings = loadSettings({ file: { path: 'README.md', text: text! }, profile: 'prod' })
-    assert.equal(settings.voters.length, 3)
   })
 })

@@ -2,12 +2,12 @@
 # Usage: tools/platforms/macos.sh COMMAND...
 # Runs a Node program in an imitation of macOS, in mount and network namespaces of its own. There is
 # no /proc, the only address is 127.0.0.1, the temporary directory has a long path behind a symbolic
-# link, each fsync takes 20 ms, and `openssl` has the defaults of LibreSSL 3.3.
+# link, and each fsync takes 20 ms.
 set -euo pipefail
 tools=$(cd "$(dirname "$0")" && pwd)
 if [ -z "${IMITATION:-}" ]; then
   . "$tools/need.sh"
-  need root unshare ip cc ps openssl
+  need root unshare ip cc ps
   IMITATION=$(mktemp -d)
   trap 'rm -rf "$IMITATION"' EXIT
   IMITATION=$IMITATION unshare --mount --net "$0" "$@"
@@ -23,15 +23,6 @@ cc -shared -fPIC -x c -o "$IMITATION/slow-fsync.so" - <<'END'
 #include <unistd.h>
 int fsync(int fd) { usleep(20000); return syscall(SYS_fsync, fd); }
 int fdatasync(int fd) { return fsync(fd); }
-END
-
-cat >"$IMITATION/bin/openssl" <<END
-#!/bin/sh
-case "\$*" in
-  *ec_param_enc*) ;;
-  *ec_paramgen_curve*) set -- "\$@" -pkeyopt ec_param_enc:explicit ;;
-esac
-exec $(command -v openssl) "\$@"
 END
 
 # The ps of Linux reads /proc, so it gets a mount namespace that has one.
