@@ -8,6 +8,9 @@ import { UserError } from '../../base/errors.ts'
 
 const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount'
 const TIMEOUT_MS = 15_000
+const NOT_FOUND = 404
+/** The chart's maximum of `nodes`. Its Role names that many pods and claims. */
+const NODES_MAX = 99
 
 interface Metadata {
   readonly name: string
@@ -24,10 +27,13 @@ export interface StatefulSet {
   readonly spec: {
     readonly replicas: number
     readonly updateStrategy: { readonly type: string }
-    readonly selector: { readonly matchLabels: Readonly<Record<string, string>> }
     readonly template: { readonly metadata: Partial<Metadata> }
   }
-  readonly status: { readonly observedGeneration?: number; readonly updateRevision?: string }
+  readonly status: {
+    readonly replicas: number
+    readonly observedGeneration?: number
+    readonly updateRevision?: string
+  }
 }
 
 export interface Pod {
@@ -72,14 +78,17 @@ export class KubernetesApi {
     return this.#send('PATCH', `statefulsets/${name}?fieldManager=${manager}`, patch)
   }
 
-  /** Finds the pods by the name of their StatefulSet, which may have been deleted. */
-  async pods(name: string): Promise<Pod[]> {
-    const pods = await this.#list<Pod>('pods', { 'app.kubernetes.io/name': 'odradek' })
-    return pods.filter(({ metadata }) => metadata.name.replace(/-\d+$/, '') === name)
+  /**
+   * Finds the first `count` pods by the name of their StatefulSet, which may have been deleted. The
+   * Role allows no listing, because that would reveal the other pods of the namespace.
+   */
+  pods(name: string, count = NODES_MAX): Promise<Pod[]> {
+    return this.#numbered(`pods/${name}`, count)
   }
 
-  claims(owner: StatefulSet): Promise<VolumeClaim[]> {
-    return this.#list('persistentvolumeclaims', owner.spec.selector.matchLabels)
+  /** Finds the claims of the first `count` pods. */
+  claims(name: string, count: number): Promise<VolumeClaim[]> {
+    return this.#numbered(`persistentvolumeclaims/data-${name}`, count)
   }
 
   async resizeClaim(name: string, storage: string): Promise<void> {
@@ -102,10 +111,12 @@ export class KubernetesApi {
     })
   }
 
-  async #list<T>(resource: string, selector: Readonly<Record<string, string>>): Promise<T[]> {
-    const labels = Object.entries(selector).map((pair) => pair.join('='))
-    const query = new URLSearchParams({ labelSelector: labels.join(',') })
-    return (await this.#send<{ items: T[] }>('GET', `${resource}?${query}`)).items
+  async #numbered<T>(prefix: string, count: number): Promise<T[]> {
+    const found: (T | undefined)[] = []
+    for (let ordinal = 0; ordinal < count; ordinal++) {
+      found.push(await this.#send<T>('GET', `${prefix}-${ordinal}`).catch(unlessNotFound))
+    }
+    return found.filter((one) => one !== undefined)
   }
 
   /** Throws UserError, whose cause is the status code, if the server rejects the request. */
@@ -131,6 +142,12 @@ export class KubernetesApi {
     if (response.statusCode! < 300) return result
     throw new UserError(`Kubernetes: ${result.message}`, 1, { cause: response.statusCode })
   }
+}
+
+/** Rethrows any error except the one for an object that does not exist. */
+export function unlessNotFound(error: unknown): undefined {
+  if (error instanceof UserError && error.cause === NOT_FOUND) return undefined
+  throw error
 }
 
 const POWERS = 'KMGTPE'

@@ -6,7 +6,8 @@
 import { messageOf, UserError } from '../../base/errors.ts'
 import { commandOf } from '../../base/shell-command.ts'
 import { loadSettings } from '../../kafka/config/load.ts'
-import { bytesOf, type KubernetesApi } from './kubernetes-api.ts'
+import { nodeSecurity } from '../../kafka/config/node-security.ts'
+import { bytesOf, type KubernetesApi, unlessNotFound } from './kubernetes-api.ts'
 import { nodeIdOf, PodCluster, surplusNodes } from './pod-cluster.ts'
 import { Release } from './release.ts'
 
@@ -19,17 +20,15 @@ export interface Upgrade {
   readonly settings: string
 }
 
-const NOT_FOUND = 404
 const MANAGER = 'odradek-prepare-upgrade'
 
 /** Throws UserError with instructions if the upgrade cannot be done. */
 export async function prepareUpgrade(api: KubernetesApi, upgrade: Upgrade): Promise<void> {
   const { name, nodes, storageSize, previousStorageSize } = upgrade
-  loadSettings({ file: { path: "the nodes' settings", text: upgrade.settings } })
-  const release = await Release.read(api, name).catch((error: unknown) => {
-    if (error instanceof UserError && error.cause === NOT_FOUND) return undefined
-    throw error
-  })
+  const settings = loadSettings({ file: { path: "the nodes' settings", text: upgrade.settings } })
+  const { violations } = nodeSecurity(settings)
+  if (violations.length > 0) throw new UserError(violations.join('\n'))
+  const release = await Release.read(api, name).catch(unlessNotFound)
   // Pods outlive a StatefulSet that is deleted with --cascade=orphan, and the new one adopts them.
   if (release === undefined) return removeNodes(api, upgrade)
   if (bytesOf(storageSize) < bytesOf(previousStorageSize)) {

@@ -27,7 +27,9 @@ export class Release {
 
   static async read(api: KubernetesApi, name: string): Promise<Release> {
     const set = await api.statefulSet(name)
-    return new Release(api, set, await api.pods(name))
+    // While surplus pods are stopping, any of their ordinals may be missing already.
+    const count = set.status.replicas > set.spec.replicas ? undefined : set.spec.replicas
+    return new Release(api, set, await api.pods(name, count))
   }
 
   annotation(name: keyof typeof ANNOTATION): string | undefined {
@@ -53,9 +55,12 @@ export class Release {
 
   /** Expands the volumes of the first `nodes` nodes that are smaller than `size`. */
   async expandVolumes(nodes: number, size: string): Promise<void> {
-    for (const { metadata, spec, status } of await this.#api.claims(this.set)) {
+    for (const { metadata, spec, status } of await this.#api.claims(
+      this.set.metadata.name,
+      nodes,
+    )) {
       const isSmaller = bytesOf(spec.resources.requests.storage) + 1 <= bytesOf(size)
-      if (isSmaller && status.phase === 'Bound' && nodeIdOf(metadata.name) <= nodes) {
+      if (isSmaller && status.phase === 'Bound') {
         await this.#api.resizeClaim(metadata.name, size)
       }
     }

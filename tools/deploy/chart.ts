@@ -5,7 +5,9 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { loadSettings } from '../../kafka/config/load.ts'
+import { nodeSecurity } from '../../kafka/config/node-security.ts'
 import { nodeCertificates } from '../../node/peers/ssl.ts'
 import { chartSum } from './chart-sum.ts'
 import { inTemporary } from './files.ts'
@@ -20,14 +22,12 @@ const PACKAGES = ['kubernetes-types@1.30.0', 'yaml@2.9.1']
 /** The Kubernetes version. A Helm built with `go install` defaults to a very old one. */
 const VERSION = ['--kube-version', '1.30.0']
 const CLUSTER_ID = 'Zm9vYmFyYmF6cXV4cXV1eA'
-const WITH_TLS = `tls.enabled=true,tls.secretName=tls,tls.clusterId=${CLUSTER_ID}`
 /** Values that the schema or the templates must reject. */
 const BAD_VALUES = [
   'nodes=0',
   'voters=2',
   'image.pullPolicy=Sometimes',
   'nodez=3',
-  'tls.enabled=true',
   'external.enabled=true',
   'login.enable=true',
   'tls.enable=true',
@@ -40,9 +40,10 @@ const BAD_VALUES = [
   'config.metadata\\.log\\.dir=/tmp/metadata',
   'config.http\\.address=:8080',
   'config.num\\.partitions=1\nlog.dirs=/tmp/kafka-logs',
-  'login.enabled=true,login.secretName=login',
-  `${WITH_TLS},login.enabled=true`,
-  `${WITH_TLS},login.enabled=true,login.secretName=login,config.sasl\\.first\\.users=x`,
+  'login.enabled=false',
+  'login.enabled=true,insecure=true',
+  'config.sasl\\.first\\.users=x',
+  'config.listener\\.security\\.protocol\\.map=SASL_SSL:PLAINTEXT',
 ]
 
 type ParseYaml = (text: string) => KubernetesObject[]
@@ -95,11 +96,14 @@ export async function checkChart(report: Report): Promise<void> {
     )
     for (const [values, text] of rendered) {
       await report.check(`chart: node settings are valid (${values})`, () =>
-        checkStart(join(directory, values), parseYaml(text)),
+        checkStart(join(directory, values), parseYaml(text), isInsecure(values)),
       )
     }
   })
 }
+
+const isInsecure = (values: string) =>
+  /^insecure: true/m.test(readFileSync(join(CHART, 'ci', values), 'utf8'))
 
 /** Checks that clients bootstrap from ready pods, which run with the V8 flags of the image. */
 function checkRouting(objects: readonly KubernetesObject[]): undefined {
@@ -163,19 +167,35 @@ async function checkTypes(
 async function checkStart(
   directory: string,
   objects: readonly KubernetesObject[],
+  isOpen: boolean,
 ): Promise<string> {
   const pods = objects.find(({ kind }) => kind === 'StatefulSet')?.spec?.['replicas'] as number
   const { data } = objects.find((one) => one.data?.['configure.sh'] !== undefined)!
   mkdirSync(directory)
-  const files = { ...data, 'rack.mjs': 'console.log("zone-a")', 'admin-password': 'secret' }
+  const files = {
+    ...data,
+    'rack.mjs': 'console.log("zone-a")',
+    'admin-password': 'secret',
+    'metrics-password': 'other',
+    'cluster-id': CLUSTER_ID,
+  }
   for (const [name, text] of Object.entries(files)) {
-    const local = text.replaceAll(/\/etc\/odradek(-chart|\/login|\/tls)/g, directory)
+    const local = text.replaceAll(/\/etc\/odradek(-chart|-tls|\/login|\/tls)/g, directory)
     writeFileSync(join(directory, name), local)
   }
   const hasTls = data!['shared.properties']!.includes('CONTROLLER:SSL')
   if (hasTls) {
     const ids = Array.from({ length: pods }, (_, k) => String(k + 1))
-    await must('sh', [join(ROOT, 'deploy/local/certs.sh'), directory, CLUSTER_ID, ...ids])
+    await must(process.execPath, [
+      PROGRAM,
+      'certs',
+      'node',
+      '--dir',
+      directory,
+      '--cluster-id',
+      CLUSTER_ID,
+      ...ids,
+    ])
   }
   let voters = 0
   for (let k = 0; k < pods; k++) {
@@ -184,6 +204,12 @@ async function checkStart(
     const settings = loadSettings({ file: { path: 'server.properties', text } })
     if (settings.nodeId !== k + 1) throw new Error(`pod ${k} is node ${settings.nodeId}`)
     if (settings.isController) voters++
+    const { violations, requiresLogin } = nodeSecurity(settings)
+    if (violations.length > 0) throw new Error(violations.join('; '))
+    const isPlain = ({ name }: { name: string }) => !settings.securityOf(name).isEncrypted
+    if (requiresLogin === isOpen || settings.clientListeners.some(isPlain) !== isOpen) {
+      throw new Error('the listeners do not match the value insecure')
+    }
     const read = (path: string) => readFileSync(path)
     const certificates = nodeCertificates({ settings, read, nowMs: Date.now() })
     if (hasTls !== (certificates !== undefined))

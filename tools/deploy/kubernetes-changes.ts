@@ -45,7 +45,7 @@ async function replicaCountsOf(release: HelmRelease): Promise<number[]> {
 }
 
 async function growsQuorum(release: HelmRelease): Promise<undefined> {
-  await release.install('nodes=1,config.http\\.hosts=console.example.com')
+  await release.install('insecure=true,nodes=1,config.http\\.hosts=console.example.com')
   await release.odradek('produce single hello')
   await release.odradek('consume single --from-beginning --exit --group readers')
   await release.upgrade('nodes=3', '')
@@ -146,6 +146,7 @@ function pausesRollout(release: HelmRelease): Promise<string> {
 
 async function rejectsChanges(release: HelmRelease): Promise<undefined> {
   await release.expectRejected('config.log\\.retention\\.hour=1', /did you mean/)
+  await release.expectRejected('insecure=false', /Set insecure=true/)
   await release.expectRejected('storage.size=1Gi', /cannot shrink.*--cascade=orphan/)
   await release.expectRejected('storage.className=fast', /--cascade=orphan/)
   await release.expectRejected('nodes=2', /cannot lower nodes/)

@@ -3,7 +3,7 @@
  * on the host of the lab's Kubernetes, and resolves the cluster's names.
  */
 import assert from 'node:assert/strict'
-import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
+import { copyFileSync, existsSync, mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { CHART, PLAIN } from './chart.ts'
 import { inTemporary } from './files.ts'
@@ -61,7 +61,38 @@ async function checkValues(report: Report, release: HelmRelease): Promise<void> 
   }
 }
 
+async function createSecret(release: HelmRelease, secrets: string): Promise<void> {
+  const service = `odradek.${release.namespace}.svc`
+  await makeSecrets(
+    secrets,
+    [0, 1, 2].map((k) => `${release.hostOf(k)},${service}`),
+  )
+  await release.kubectl(`create secret generic odradek-secrets --from-file=${secrets}/kubernetes`)
+}
+
+/** Checks with the API server that the operator can touch no other pod or claim. */
+async function limitsOperator(release: HelmRelease): Promise<undefined> {
+  const user = `--as=system:serviceaccount:${release.namespace}:odradek-operator`
+  const can = (action: string) =>
+    release.kubectl(`auth can-i ${action} ${user}`).then(
+      () => true,
+      () => false,
+    )
+  for (const action of ['delete pod/odradek-0', 'patch pvc/data-odradek-2'])
+    assert.ok(await can(action), action)
+  for (const action of [
+    'list pods',
+    'delete pod/other-0',
+    'create pod/other-0 --subresource=eviction',
+    'list pvc',
+    'patch pvc/data-other-0',
+  ]) {
+    assert.ok(!(await can(action)), action)
+  }
+}
+
 async function plain(release: HelmRelease): Promise<undefined> {
+  await inTemporary((secrets) => createSecret(release, secrets))
   await release.kubectl(`apply -f ${PLAIN}`)
   await release.kubectl('rollout status deployment/odradek-operator --timeout=300s')
   await release.odradek('produce kept hello')
@@ -87,23 +118,11 @@ async function checkSecure(report: Report, release: HelmRelease, secrets: string
   const form = 'secured chart'
   const service = `odradek.${release.namespace}.svc`
   const hosts = [0, 1, 2].map((k) => release.hostOf(k))
-  const read = (name: string) => readFileSync(join(secrets, name), 'utf8')
   const isUp = await report.check(`${form}: installed, tested and upgraded`, async () => {
-    await makeSecrets(
-      secrets,
-      hosts.map((host) => `${host},${service}`),
-    )
-    for (const [name, files] of Object.entries({
-      tls: ['ca.pem', 'node-1.pem', 'node-2.pem', 'node-3.pem'],
-      login: ['admin-password', 'metrics-password', 'client.properties'],
-    })) {
-      const paths = files.map((file) => join(secrets, file))
-      await release.kubectl(`create secret generic ${name} --from-file=${paths}`)
-    }
-    await release.install(
-      `tls.enabled=true,tls.secretName=tls,tls.clusterId=${read('cluster-id')},` +
-        'login.enabled=true,login.secretName=login,rackLabel=topology.kubernetes.io/zone',
-    )
+    const values = 'rackLabel=topology.kubernetes.io/zone'
+    await assert.rejects(release.install(values), /odradek-secrets does not exist/)
+    await createSecret(release, secrets)
+    await release.install(values)
     await release.helm('test odradek')
     await release.upgrade('podAnnotations.change=first')
     assert.match(await release.odradek('cluster info'), /zone-a/)
@@ -111,6 +130,9 @@ async function checkSecure(report: Report, release: HelmRelease, secrets: string
     return undefined
   })
   if (!isUp) return
+  await report.check(`${form}: the operator is limited to its own pods`, () =>
+    limitsOperator(release),
+  )
   await report.check(`${form}: verified once and continuously`, () => verify(release))
   await withForwardedPorts(hosts, 9644, (httpPorts) =>
     checkSecured(report, form, {
@@ -118,7 +140,7 @@ async function checkSecure(report: Report, release: HelmRelease, secrets: string
       bootstraps: [`${service}:9092`],
       httpPorts,
       clusterPort: 9093,
-      scrapeLogin: () => ({ username: 'metrics', password: read('metrics-password') }),
+      httpHosts: hosts,
       runNode: (args) =>
         must('kubectl', ['-n', release.namespace, 'exec', 'odradek-0', '--', 'node', ...args]),
       drain: () => release.odradek('node drain'),

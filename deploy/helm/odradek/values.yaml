@@ -54,21 +54,19 @@ antiAffinity: soft
 # queries the API, and the chart creates a ClusterRole (get nodes). Leave it empty for no racks.
 rackLabel: ""
 
-# Mutual TLS between nodes. Create the certificates with `odradek certs node --cluster-id ID
-# 1 2 3`. The Secret must contain ca.pem and, for each node K, a node-K.pem with its key and
-# certificate.
-tls:
-  enabled: false
-  secretName: ""
-  clusterId: ""      # the id that the certificates name: 22 characters of base64url
+# By default, clients need TLS, a password and ACLs, nodes need certificates, and HTTP needs TLS and a
+# login. With `insecure`, everyone who reaches a Service can read and delete everything, also through
+# the load balancers of `external`.
+insecure: false
 
-# Requires SASL_SSL with SCRAM-SHA-512 from clients, enforces ACLs (the super user is admin), and
-# enables HTTP authentication. This needs tls, with certificates that name the hosts. The Secret
-# must contain admin-password, metrics-password and client.properties from deploy/local/secrets.sh;
-# see docs/operate/deploy-kubernetes.md.
+# Both Secrets default to RELEASE-secrets, which has the files that `odradek cluster init` writes to
+# secrets/kubernetes; see docs/operate/deploy-kubernetes.md.
+tls:
+  secretName: ""     # ca.pem and, for each node K, a node-K.pem with its key and certificate
+  clusterId: ""      # the ID that the certificates name; by default, cluster-id in that Secret
+  enabled: false     # keeps mutual TLS between the nodes of an insecure cluster
 login:
-  enabled: false
-  secretName: ""
+  secretName: ""     # admin-password, metrics-password and client.properties
 
 serviceAccount:
   create: true
@@ -76,7 +74,7 @@ serviceAccount:
   annotations: {}
 
 podDisruptionBudget: true
-networkPolicy: false
+networkPolicy: true  # only the nodes may reach the port between nodes
 drainTimeoutSeconds: 60
 terminationGracePeriodSeconds: 120  # raised to drainTimeoutSeconds plus 60 if it is lower
 podAnnotations: {}

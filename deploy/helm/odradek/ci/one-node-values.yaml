@@ -1,4 +1,5 @@
-# A single node, with replication factor 1.
+# A single open node, with replication factor 1.
+insecure: true
 nodes: 1
 voters: 1
 podDisruptionBudget: false

@@ -1,10 +1,8 @@
-# TLS and SASL for internal and external clients, and credentials for Prometheus.
+# Secrets with other names, external clients, and credentials for Prometheus.
 tls:
-  enabled: true
   secretName: odradek-tls
   clusterId: Zm9vYmFyYmF6cXV4cXV1eA
 login:
-  enabled: true
   secretName: odradek-login
 external:
   enabled: true

@@ -38,14 +38,40 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{/* (.Values.login) and (.Values.rollout) are always in parentheses, because helm upgrade
 --reuse-values may leave them unset. */}}
 
+{{/* These two are empty for false. */}}
+{{- define "odradek.isSecure" -}}
+{{ if not .Values.insecure }}true{{ end }}
+{{- end -}}
+
+{{- define "odradek.hasTls" -}}
+{{ if or (not .Values.insecure) .Values.tls.enabled }}true{{ end }}
+{{- end -}}
+
+{{- define "odradek.tlsSecret" -}}
+{{ .Values.tls.secretName | default (printf "%s-secrets" (include "odradek.name" .)) }}
+{{- end -}}
+
+{{- define "odradek.loginSecret" -}}
+{{ (.Values.login).secretName | default (printf "%s-secrets" (include "odradek.name" .)) }}
+{{- end -}}
+
+{{- define "odradek.httpTls" -}}
+{{ get (.Values.config | default dict) "http.tls" | default "node" }}
+{{- end -}}
+
+{{- define "odradek.protocolMap" -}}
+{{- $protocol := include "odradek.protocol" . -}}
+{{ $protocol }}:{{ $protocol }},EXTERNAL:{{ $protocol }},CONTROLLER:{{ if include "odradek.hasTls" . }}SSL{{ else }}PLAINTEXT{{ end }}
+{{- end -}}
+
 {{/* The security protocol of the client listeners, which is also the name of the internal one. */}}
 {{- define "odradek.protocol" -}}
-{{ if (.Values.login).enabled }}SASL_SSL{{ else }}PLAINTEXT{{ end }}
+{{ if include "odradek.isSecure" . }}SASL_SSL{{ else }}PLAINTEXT{{ end }}
 {{- end -}}
 
 {{/* The bootstrap address for the chart's own clients. With TLS, it must match the certificates. */}}
 {{- define "odradek.bootstrap" -}}
-{{ include "odradek.name" . }}{{ if (.Values.login).enabled }}.{{ .Release.Namespace }}.svc{{ end }}:{{ .Values.ports.kafka }}
+{{ include "odradek.name" . }}{{ if include "odradek.isSecure" . }}.{{ .Release.Namespace }}.svc{{ end }}:{{ .Values.ports.kafka }}
 {{- end -}}
 
 {{/* The installed StatefulSet as JSON, which is empty at installation and under `helm template`. */}}

@@ -25,10 +25,10 @@ securityContext:
 {{- define "odradek.volumes" -}}
 - name: tmp
   emptyDir: {}
-{{- if (.Values.login).enabled }}
+{{- if include "odradek.isSecure" . }}
 - name: login
   secret:
-    secretName: {{ required "login.secretName: the Secret with the passwords" .Values.login.secretName }}
+    secretName: {{ include "odradek.loginSecret" . }}
     items:
       - { key: admin-password, path: admin-password }
       - { key: metrics-password, path: metrics-password }
@@ -51,7 +51,7 @@ securityContext:
 env:
   # V8 accepts the image's code cache only with the flag of its entry point.
   - { name: NODE_OPTIONS, value: --max-semi-space-size=16 }
-  {{- if ($values.login).enabled }}
+  {{- if include "odradek.isSecure" .root }}
   - { name: ODRADEK_COMMAND_CONFIG, value: /etc/odradek/login/client.properties }
   {{- end }}
   {{- with .env }}
@@ -62,7 +62,7 @@ volumeMounts:
   {{- toYaml . | nindent 2 }}
   {{- end }}
   - { name: tmp, mountPath: /tmp }
-  {{- if ($values.login).enabled }}
+  {{- if include "odradek.isSecure" .root }}
   - { name: login, mountPath: /etc/odradek/login, readOnly: true }
   {{- end }}
 {{- end -}}
@@ -102,6 +102,14 @@ spec:
 a `name` and optionally `annotations`. */}}
 {{- define "odradek.account" -}}
 {{- $metadata := dict "name" .name "labels" (include "odradek.labels" .root | fromYaml) -}}
+{{- /* An upgrade or a rollback also deals with the pods of any other value of `nodes`. */ -}}
+{{- $pods := list -}}
+{{- $claims := list -}}
+{{- range $k := until 99 -}}
+{{- $pod := printf "%s-%d" (include "odradek.name" $.root) $k -}}
+{{- $pods = append $pods $pod -}}
+{{- $claims = append $claims (printf "data-%s" $pod) -}}
+{{- end -}}
 {{- with .annotations }}{{ $_ := set $metadata "annotations" . }}{{ end -}}
 apiVersion: v1
 kind: ServiceAccount
@@ -115,9 +123,18 @@ rules:
     resources: [statefulsets]
     resourceNames: [{{ include "odradek.name" .root }}]
     verbs: [get, patch]
-  - { apiGroups: [""], resources: [pods], verbs: [list, delete] }
-  - { apiGroups: [""], resources: [pods/eviction], verbs: [create] }
-  - { apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list, patch] }
+  - apiGroups: [""]
+    resources: [pods]
+    resourceNames: [{{ join ", " $pods }}]
+    verbs: [get, delete]
+  - apiGroups: [""]
+    resources: [pods/eviction]
+    resourceNames: [{{ join ", " $pods }}]
+    verbs: [create]
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    resourceNames: [{{ join ", " $claims }}]
+    verbs: [get, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -4,29 +4,32 @@
 listeners={{ $protocol }}://:{{ .Values.ports.kafka }},CONTROLLER://:{{ .Values.ports.cluster }}{{ if .Values.external.enabled }},EXTERNAL://:{{ .Values.external.port }}{{ end }}
 controller.listener.names=CONTROLLER
 controller.quorum.voters={{ include "odradek.voters" . }}
-listener.security.protocol.map={{ $protocol }}:{{ $protocol }},EXTERNAL:{{ $protocol }},CONTROLLER:{{ ternary "SSL" "PLAINTEXT" .Values.tls.enabled }}
+listener.security.protocol.map={{ include "odradek.protocolMap" . }}
 log.dirs=/var/lib/odradek/data
 http.address=:{{ .Values.ports.http }}
-{{- if .Values.tls.enabled }}
-cluster.id={{ required "tls.clusterId: the id that the certificates name" .Values.tls.clusterId }}
+{{- if include "odradek.hasTls" . }}
+{{- with .Values.tls.clusterId }}
+cluster.id={{ . }}
+{{- end }}
 ssl.keystore.type=PEM
 ssl.truststore.type=PEM
 ssl.truststore.location=/etc/odradek/tls/ca.pem
 {{- end }}
-{{- if (.Values.login).enabled }}
-{{- if not .Values.tls.enabled }}
-{{- fail "login.enabled needs tls.enabled, because the client listeners use the node certificates" }}
+{{- if include "odradek.isSecure" . }}
+{{- if hasKey (.Values.config | default dict) "listener.security.protocol.map" }}
+{{- fail "config: remove listener.security.protocol.map, or set insecure=true to choose the protocols yourself" }}
 {{- end }}
 {{- if hasKey (.Values.config | default dict) "sasl.first.users" }}
-{{- fail "config: remove sasl.first.users, which would be in a ConfigMap: the first user comes from login.secretName" }}
+{{- fail "config: remove sasl.first.users, which would be in a ConfigMap: the first users come from the Secret" }}
 {{- end }}
 sasl.enabled.mechanisms=SCRAM-SHA-512
-authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users=User:admin
-http.login=true
+{{- if not (hasKey (.Values.config | default dict) "http.tls") }}
+http.tls=node
+{{- end }}
 {{- end }}
 {{- range $name, $value := .Values.config }}
-{{- if or (has $name (list "node.id" "broker.id" "process.roles" "listeners" "advertised.listeners")) (and $.Values.rackLabel (eq $name "broker.rack")) (and $.Values.tls.enabled (eq $name "ssl.keystore.location")) }}
+{{- if or (has $name (list "node.id" "broker.id" "process.roles" "listeners" "advertised.listeners")) (and $.Values.rackLabel (eq $name "broker.rack")) (and (include "odradek.hasTls" $) (eq $name "ssl.keystore.location")) }}
 {{- fail (printf "config: remove %s, which the chart sets for each node" $name) }}
 {{- end }}
 {{- if has $name (list "log.dirs" "log.dir" "metadata.log.dir") }}
@@ -83,12 +86,18 @@ echo "http.hosts=$hosts"
 rack=$(node /etc/odradek-chart/rack.mjs)
 echo "broker.rack=$rack"
 {{- end }}
-{{- if .Values.tls.enabled }}
+{{- if include "odradek.hasTls" . }}
 echo "ssl.keystore.location=/etc/odradek/tls/node-$id.pem"
+{{- if not .Values.tls.clusterId }}
+cluster=$(cat /etc/odradek-tls/cluster-id)
+echo "cluster.id=$cluster"
 {{- end }}
-{{- if (.Values.login).enabled }}
-password=$(sed 's/\\/&&/g' /etc/odradek/login/admin-password)
-printf 'sasl.first.users=SCRAM-SHA-512=[name=admin,password=%s]\n' "$password"
+{{- end }}
+{{- if include "odradek.isSecure" . }}
+admin=$(sed 's/\\/&&/g' /etc/odradek/login/admin-password)
+metrics=$(sed 's/\\/&&/g' /etc/odradek/login/metrics-password)
+printf 'sasl.first.users=SCRAM-SHA-512=[name=admin,password=%s],' "$admin"
+printf 'SCRAM-SHA-512=[name=metrics,password=%s,scrape=true]\n' "$metrics"
 {{- end }}
 {{- end -}}
 

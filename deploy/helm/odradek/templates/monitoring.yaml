@@ -12,10 +12,16 @@ spec:
   podMetricsEndpoints:
     - port: http
       path: /metrics
-      {{- if (.Values.login).enabled }}
+      {{- if include "odradek.isSecure" . }}
+      {{- if eq (include "odradek.httpTls" .) "node" }}
+      scheme: https
+      tlsConfig:
+        ca: { secret: { name: {{ include "odradek.tlsSecret" . }}, key: ca.pem } }
+        serverName: {{ include "odradek.name" . }}.{{ .Release.Namespace }}.svc
+      {{- end }}
       basicAuth:
         username: { name: {{ include "odradek.name" . }}-metrics-user, key: name }
-        password: { name: {{ .Values.login.secretName }}, key: metrics-password }
+        password: { name: {{ include "odradek.loginSecret" . }}, key: metrics-password }
       {{- end }}
       relabelings:
         # Alerts and dashboards use this label to distinguish clusters.
@@ -27,6 +33,14 @@ spec:
           regex: odradek_findings
           targetLabel: url
           replacement: {{ printf "%s/" (trimSuffix "/" .) | quote }}
+      {{- else }}
+      {{- if and (include "odradek.isSecure" .) (eq (include "odradek.httpTls" .) "node") }}
+      metricRelabelings:
+        - sourceLabels: [__name__, instance]
+          regex: odradek_findings;(.+)
+          targetLabel: url
+          replacement: https://$1/
+      {{- end }}
       {{- end }}
 {{- end }}
 {{- if .Values.monitoring.prometheusRule }}

@@ -9,7 +9,7 @@
   (printf "--storage-size=%s" .Values.storage.size)
   (printf "--previous-storage-size=%s" $previous) -}}
 {{- $own := list "node.id=1" "process.roles=broker,controller" -}}
-{{- if .Values.tls.enabled }}{{ $own = append $own "ssl.keystore.location=/etc/odradek/tls/node-1.pem" }}{{ end -}}
+{{- if include "odradek.hasTls" . }}{{ $own = append $own "ssl.keystore.location=/etc/odradek/tls/node-1.pem" }}{{ end -}}
 {{- $env := list (dict "name" "SETTINGS" "value" (prepend $own (include "odradek.settings" .) | join "\n")) -}}
 {{- $hook := dict "helm.sh/hook" "pre-upgrade,pre-rollback" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" -}}
 {{ include "odradek.account" (dict "root" . "name" $name "annotations" (merge (dict "helm.sh/hook-weight" "-1") $hook)) }}

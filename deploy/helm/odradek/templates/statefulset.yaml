@@ -11,8 +11,9 @@
   (dict "name" "NODE_EXTRA_CA_CERTS" "value" "/etc/odradek-api/ca.crt") -}}
 {{- end -}}
 {{- $mounts := list $config (dict "name" "data" "mountPath" "/var/lib/odradek") -}}
-{{- if .Values.tls.enabled }}
+{{- if include "odradek.hasTls" . }}
 {{- $mounts = append $mounts (dict "name" "tls" "mountPath" "/etc/odradek/tls" "readOnly" true) -}}
+{{- $initMounts = append $initMounts (dict "name" "tls" "mountPath" "/etc/odradek-tls" "readOnly" true) -}}
 {{- end -}}
 {{- /* Commands that are run with kubectl exec connect to the pod's own node. */ -}}
 {{- $env := list
@@ -146,10 +147,10 @@ spec:
                   name: kube-root-ca.crt
                   items: [{ key: ca.crt, path: ca.crt }]
         {{- end }}
-        {{- if .Values.tls.enabled }}
+        {{- if include "odradek.hasTls" . }}
         - name: tls
           secret:
-            secretName: {{ required "tls.secretName: the Secret with the certificates" .Values.tls.secretName }}
+            secretName: {{ include "odradek.tlsSecret" . }}
         {{- end }}
   volumeClaimTemplates:
     - metadata:
