@@ -1,5 +1,5 @@
 /**
- * The manual's open deployment: three machines, each a network namespace with a disk of its own. This
+ * The manual's deployment: three machines, each a network namespace with a disk of its own. This
  * process is a fourth machine, on which the clients, the commands and Prometheus run.
  */
 import assert from 'node:assert/strict'

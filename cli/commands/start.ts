@@ -29,7 +29,7 @@ const TEMPORARY_CODES: ReadonlySet<unknown> = new Set([
 export function addStartCommand(program: Command): void {
   withLaunchOptions(program.command('start <file>'))
     .description(
-      'Run one node in the foreground, configured by a properties file or by a folder from `cluster init`',
+      'Run one node in the foreground, from a properties file or a `cluster init` folder',
     )
     .option(
       '--log-level <level>',

@@ -74,13 +74,13 @@ export function clientProperties(plan: ClusterPlan, authority: string): string {
   })
 }
 
-/** Prometheus asks the voters for the nodes, so the file stays valid when the cluster is resized. */
+/** Prometheus asks the voters for the nodes, so the file stays valid after a resize. */
 export function prometheusConfiguration(plan: ClusterPlan): string {
   const sources = votersOf(plan).map((voter) => {
     const url = `https://${hostPort(httpAddress(voter))}/metrics/targets`
     return `      - {url: '${url}', refresh_interval: 10s, basic_auth: *user, tls_config: *tls}`
   })
-  return `# Run \`prometheus --config.file=FOLDER/prometheus.yml\`. Paths are relative to the folder.
+  return `# Run \`prometheus --config.file=FOLDER/prometheus.yml\`.
 global:
   scrape_interval: 10s
   evaluation_interval: 10s
@@ -96,6 +96,9 @@ scrape_configs:
 ${sources.join('\n')}
     # The links from alerts to runbooks use HTTPS too.
     metric_relabel_configs:
-      - {source_labels: [__name__, instance], regex: 'odradek_findings;(.+)', target_label: url, replacement: 'https://$1/'}
+      - source_labels: [__name__, instance]
+        regex: odradek_findings;(.+)
+        target_label: url
+        replacement: https://$1/
 `
 }
