@@ -46,7 +46,10 @@ export const PARTS: readonly Part[] = [
     name: 'sim-suites',
     description: "The simulation's stored plans, coverage goals and scenarios",
     suites: /^chaos-tests\/sim\//,
-    commands: ['npm test -- --seed $SEED --seeds 100 chaos-tests/sim/scenarios/tier.slow.test.ts'],
+    commands: [
+      'npm test -- --seed $SEED --seeds 100 chaos-tests/sim/scenarios/tier.slow.test.ts',
+      'npm test -- --seed $SEED --seeds 8 chaos-tests/sim/weeks',
+    ],
   },
   {
     name: 'sim-fresh',
