@@ -56,6 +56,7 @@ describe('operations/cluster-init', function () {
       topic(name, { key: string, value: string }),
     )
     await using client = await connect({ configFile, ...quiet })
+    await client.admin.createTopics([words!, copies!])
     await client.send(words!, { key: 'a', value: 'hello' })
     const copier = app('copier', (t) => t.stream(words!).to(copies!))
     await using _ = await copier.start({ configFile, ...quiet, state: join(cwd, 'state') })
