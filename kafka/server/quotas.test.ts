@@ -129,7 +129,7 @@ describe('kafka/server/quotas', () => {
   })
 
   it('does not let a client that waits keep memory which others need', async () => {
-    fixture = new Fixture({ memoryBytes: 300_000 })
+    fixture = new Fixture({ memoryBytes: 300_000, stallMs: 3000 })
     fixture.data.add('orders', 1)
     await fixture.start()
     client = fixture.client()

@@ -30,7 +30,7 @@ describe('kafka/server and slow readers', () => {
   const partition = () => fixture.data.topic('orders')!.partitions[0]!
 
   it('does not let clients that stop reading starve others of memory', async () => {
-    await prepare({ memoryBytes: 1024 * 1024 })
+    await prepare({ memoryBytes: 1024 * 1024, stallMs: 3000 })
     for (let i = 0; i < 300; i++) partition().store(batchOf(1, 2000))
     partition().commit()
     const idle = Array.from({ length: 20 }, () => fixture.client())
