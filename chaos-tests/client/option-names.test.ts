@@ -29,6 +29,7 @@ const others = topic('others', { key: string, value: string })
 const counter = app('counter', (t) => t.stream(words).count('counts'))
 const nothing = () => {}
 const both = (a: string, b: string) => a + b
+const FOLD = { init: () => '', add: both }
 let brokers: string
 
 function inApp(build: (t: Builder, extra: object) => unknown): Call {
@@ -72,6 +73,13 @@ const CALLS: Readonly<Record<string, Call>> = {
   ),
   'the codecs of join': inApp((t, extra) =>
     t.stream(words).join('pairs', t.stream(others), { after: 1, grace: 0 }, both, extra),
+  ),
+  aggregate: inApp((t, extra) => t.stream(words).aggregate('sums', { ...FOLD, ...extra })),
+  'aggregate of windows': inApp((t, extra) =>
+    t
+      .stream(words)
+      .window(tumbling('1m', { grace: 0 }))
+      .aggregate('sums', { ...FOLD, ...extra }),
   ),
   tumbling: (extra) => tumbling('1m', { grace: 0, ...extra }),
   hopping: (extra) => hopping('1m', { grace: 0, every: '1s', ...extra }),
@@ -121,6 +129,40 @@ describe('an unknown option', () => {
     }
     const ordered = inApp((t) => (t.stream(words) as unknown as { ordered(): void }).ordered())
     assert.throws(() => ordered({}), /strict: true/)
+  })
+
+  it('is an error where a stream or a table takes none', () => {
+    const windows = (t: Builder) => t.stream(words).window(tumbling('1m', { grace: 0 }))
+    const cases: [(t: Builder) => object, string, ...unknown[]][] = [
+      [(t) => t.stream(words), 'count', 'counts'],
+      [(t) => t.stream(words), 'reduce', 'sums', both],
+      [(t) => t.stream(words).split({ all: () => true }).all, 'map', both],
+      [windows, 'count', 'counts'],
+      [(t) => windows(t).count('counts'), 'final'],
+      [(t) => t.table('rows', words).groupBy('groups', (row) => row, string), 'count', 'counts'],
+    ]
+    for (const [owner, name, ...given] of cases) {
+      const call = inApp((t, extra) => Reflect.get(owner(t), name)(...given, extra))
+      assert.throws(() => call({ ttl: '1d' }), { message: `${name}() takes no more options` })
+    }
+    assert.throws(() => Reflect.apply(app, null, ['shop', nothing, { ssl: true }]), /start\(\)/)
+  })
+
+  it('is not left to a default if `quiet` protects the order after a keyBy', () => {
+    const start = (extra: object) => {
+      const shop = app('shop', (t) => {
+        const keyed = t
+          .stream(words, { quiet: '5m', ...extra })
+          .keyBy('by-word', (word) => word, string)
+        keyed.each('last', { state: string }, (word, { state }) => state.set(word))
+      })
+      return (async () => driver(shop).send(words, 'key', 'value'))()
+    }
+    return Promise.all([
+      assert.rejects(start({}), /words sets quiet.*strict: true/),
+      start({ strict: true }),
+      start({ strict: false }),
+    ])
   })
 
   it("fails the record whose handler passes it to the context's send", async () => {

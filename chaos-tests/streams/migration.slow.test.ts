@@ -4,6 +4,7 @@ import { assertCovered, seeds, shortOrLong } from '../../base/testing/test-run.t
 import { GroupMember } from '../../libraries/client/group-member.ts'
 import { app, type Codec, json, string, topic } from '../../libraries/streams/app.ts'
 import { committedPositions } from '../../libraries/streams/predecessors.ts'
+import { ROWS_MAX } from '../../libraries/streams/stores/row-sample.ts'
 import { Site } from './backlog/site.ts'
 
 const PARTITIONS = 4
@@ -103,11 +104,30 @@ describe('the migration of keys that were stored as they were written', () => {
     })
   }
 
+  it("is repeated when the key's codec begins to encode it differently", async () => {
+    await Site.play('default', async (site) => {
+      await site.create('in', PARTITIONS)
+      await site.create('out', 1)
+      const plain = json<unknown>()
+      const decode = (bytes: Buffer) => ({ region: 'eu', ...(plain.decode(bytes) as object) })
+      for (const codec of [plain, plain, { ...plain, decode }, { ...plain, decode }]) {
+        await site.start('a', counter(codec))
+        await write(site, [[1, 0]], 1000)
+        await site.runFor(1000)
+        await site.stop('a')
+      }
+      const values = (await site.read('out', 4)).map(([, value]) => value)
+      assert.deepEqual(values, [1, 2, 3, 4])
+    })
+  })
+
   it('is not repeated at a later start, whether or not there was input', async () => {
     await Site.play('once', async (site) => {
+      // Every start checks the first keys of both stores.
+      const keyCount = 2 * ROWS_MAX + 100
       await runOldRelease(
         site,
-        IDS.map((id) => [id, 1]),
+        Array.from({ length: keyCount }, (_, at) => [PARTITIONS * at, 1]),
       )
       let decodedCount = 0
       const decode = (bytes: Buffer) => {
@@ -117,7 +137,7 @@ describe('the migration of keys that were stored as they were written', () => {
       for (const [at, name] of ['a', 'a', 'b', 'b'].entries()) {
         decodedCount = 0
         await site.start(name, counter({ ...json<unknown>(), decode }))
-        assert.equal(decodedCount >= IDS.length, at === 0)
+        assert.equal(decodedCount >= keyCount, at === 0)
         if (at === 2) await write(site, [[0, 0]], 1000)
         await site.runFor(1000)
         await site.stop(name)

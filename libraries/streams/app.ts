@@ -17,6 +17,7 @@ import type {
   Topics,
 } from './flow/calls/each-types.ts'
 import { eachOfTopics } from './flow/each-wiring.ts'
+import { withoutExtraOptions } from './flow/extra-options.ts'
 import {
   checkSameTime,
   type StreamOptions,
@@ -144,6 +145,8 @@ export interface App<R = unknown> extends Definition {
  * share the input partitions.
  */
 export function app<R>(name: string, build: (t: Builder) => R): App<R> {
+  // biome-ignore lint/complexity/noArguments: the published signature has no further parameter
+  if (arguments.length > 2) throw new UserError('app() takes no options; pass them to start()')
   checkTopicName(name)
   const flow = new Flow(name)
   const builder = {
@@ -153,7 +156,7 @@ export function app<R>(name: string, build: (t: Builder) => R): App<R> {
       return flow.table(tableName, from, options)
     },
   }
-  const made = build(builder as Builder)
+  const made = build(withoutExtraOptions(builder) as Builder)
   const parts = flow.finish()
   if (parts.length === 0) {
     throw new UserError(`${name} has an empty topology; call t.each(...) or t.stream(...)`)

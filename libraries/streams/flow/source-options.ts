@@ -65,6 +65,8 @@ export interface LookupByOptions<K, V, K2> extends LookupOptions {
 }
 
 export const MAX_AHEAD_MS = 3_600_000
+/** How long a partition without traffic holds time back, and one that never had a record. */
+export const QUIET_MS = 30_000
 
 export function sourceOf(
   topic: Topic<unknown, unknown>,

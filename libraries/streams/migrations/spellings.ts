@@ -1,6 +1,8 @@
 /** Finds the keys that are stored in a producer's encoding, here called a spelling. */
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
+import type { CommittedStore } from '../state/committed-store.ts'
 import { handlerKeyOf, isExact } from '../stores/foreign-records.ts'
+import { ROWS_MAX } from '../stores/row-sample.ts'
 import type { Store } from '../stores/store.ts'
 import type { Migration, OpenStore } from './step.ts'
 
@@ -21,6 +23,17 @@ export async function* spellingsIn(
     const own = textOf(handlerKeyOf(store.key, bytesOf(stored), []))
     if (own !== stored && rows.get(stored) !== undefined) yield { stored, own }
   }
+}
+
+/** Checks the first keys of a store for one that its codec no longer finds. */
+export async function beginsWithSpelling(store: Store, rows: CommittedStore): Promise<boolean> {
+  let count = 0
+  for await (const [stored] of rows.entries()) {
+    const own = textOf(handlerKeyOf(store.key, bytesOf(stored), []))
+    if (own !== stored && rows.get(own) === undefined) return true
+    if (++count === ROWS_MAX) break
+  }
+  return false
 }
 
 /** Whether a move would overwrite another entry. An equal one is left from an interrupted move. */

@@ -9,6 +9,7 @@
 import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { BatchReader, FetchedBatches } from '../../client/fetched-batches.ts'
+import { QUIET_MS } from '../flow/source-options.ts'
 import type { Node } from '../graph/graph.ts'
 import type { Position, TopicPartition } from '../partition.ts'
 import { Feed, type Highest } from '../time/feed.ts'
@@ -48,8 +49,6 @@ import { type TimeFinding, TimeFindings } from './time-findings.ts'
 
 /** A fetch that is older than this no longer shows that a partition has no records. */
 const FRESH_MS = 2000
-/** How long a partition without traffic holds time back, and one that never had a record. */
-const QUIET_MS = 30_000
 const QUIET_IF_EMPTY_MS = 5000
 /** A record that was written longer than this after its time is a replay, and not just delayed. */
 const DELAY_MS_MAX = 3_600_000

@@ -4,7 +4,7 @@
  */
 import { UserError } from '../../../base/errors.ts'
 import type { Codec } from '../../client/topics/codec.ts'
-import { MAX_AHEAD_MS } from '../flow/source-options.ts'
+import { MAX_AHEAD_MS, QUIET_MS } from '../flow/source-options.ts'
 import { Dataflow, deadLetterOf, memoized, reachable, tablesOf } from '../graph/dataflow.ts'
 import { type Node, type Part, type Source, topicsOf } from '../graph/graph.ts'
 import { isUnordered, type Stage, stagesOf } from '../graph/stages.ts'
@@ -118,6 +118,7 @@ export function plansOf(parts: readonly Part[], options: PlanOptions): Plan[] {
   const timeOf = timeMappingsOf(flow)
   const clocks = clocksOf(flow, new Dataflow(parts), timeOf)
   const peers = new Map(parts.map((part) => [part, peersOf(flow, part, clocks)]))
+  checkStrictIsDeclared(flow)
   const inputOf = inputPlanner(flow, stageOf, timeOf, [...peers.values()].flat())
   return parts.map((part) => {
     const deadLetters = new Map(part.nodes.map((node) => [node, deadLetterOf(flow, node)]))
@@ -261,6 +262,24 @@ function inputPlanner(
       quietMs,
       isStrict: sources.some(({ isStrict }) => isStrict === true),
     }
+  }
+}
+
+/** `quiet` alone does not keep repartitioned records in order for a lookup or a handler. */
+function checkStrictIsDeclared(flow: Dataflow): void {
+  const ordered = flow.nodes.filter(({ kind, store, reads = [] }) => {
+    return /^each$|lookup$/i.test(kind) && (store !== undefined || reads.length > 0)
+  })
+  const before = [...reachable(ordered, (node) => flow.dependencies(node))]
+  const sinks = before.filter(({ kind }) => kind === 'keyBy')
+  for (const { source } of reachable(sinks, (node) => flow.feeding(node))) {
+    if (source === undefined || (source.quietMs ?? QUIET_MS) === QUIET_MS) continue
+    const { name } = source.topic
+    if (flow.sourcesOf(name).some((node) => node.source!.isStrict !== undefined)) continue
+    throw new UserError(
+      `${name} sets quiet, and its records pass a keyBy on their way to a lookup or a handler ` +
+        'with state; add strict: true to keep them in order, or strict: false not to wait',
+    )
   }
 }
 
