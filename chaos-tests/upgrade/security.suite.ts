@@ -205,6 +205,49 @@ describe('chaos-tests/upgrade: security', function () {
     await load.check()
   })
 
+  it('does not cut off a broker from a single voter without a certificate', async () => {
+    await using group = await ServerGroup.prepare({
+      peer: 'odradek',
+      count: 2,
+      program: old,
+      propertiesOf: (_, ports) => ({ ...withPasswords(ports), ...SWITCHES, 'http.tls': 'none' }),
+    })
+    const [voter, broker] = group.nodes as [ServerProcess, ServerProcess]
+    const voters = { 'controller.quorum.voters': `1@127.0.0.1:${voter.ports.controller}` }
+    change(voter, old, voters)
+    change(broker, old, { ...voters, 'process.roles': 'broker' })
+    await group.start()
+    await voter.stop()
+    change(voter, undefined, {})
+    await assert.rejects(voter.start(), /other nodes \(2\).*CONTROLLER:SSL/)
+    change(voter, old, {})
+    await voter.start()
+  })
+
+  it('upgrades a secured broker and its dedicated controller without a change', async () => {
+    await using group = await ServerGroup.prepare({
+      peer: 'odradek',
+      count: 2,
+      program: old,
+      propertiesOf: (at, ports) => ({ ...withPasswords(ports), ...linksOf(at + 1), ...SWITCHES }),
+    })
+    const [controller, broker] = group.nodes as [ServerProcess, ServerProcess]
+    const address = `127.0.0.1:${controller.ports.controller}`
+    const voters = { 'controller.quorum.voters': `1@${address}` }
+    const listeners = `CONTROLLER://${address}`
+    const own = { 'process.roles': 'controller', listeners, 'advertised.listeners': listeners }
+    change(controller, old, { ...voters, ...own })
+    change(broker, old, { ...voters, 'process.roles': 'broker' })
+    await group.start()
+    await (await prepare(group)).close()
+    for (const node of group.nodes) {
+      await node.stop()
+      change(node, undefined, {})
+      await node.start()
+    }
+    await expectSecured(group)
+  })
+
   it('does not lock out the users of a single node whose file breaks no rule', async () => {
     await using group = await start(1, (_, ports) => withPasswords(ports))
     await (await prepare(group)).close()
