@@ -19,8 +19,10 @@ const ENTRIES = [
 const LOADED_CHARACTERS_MAX = { [PACKAGE]: 200_000, 'odradek/client': 40_000 }
 const BROKER = /^dist\/(base\/security\/|(?!(base|libraries)\/))/
 /** The security modules that a client needs, for authentication and the types of the ACL APIs. */
-const CLIENT_SECURITY =
-  /\/security\/(scram|acls|quotas|token-source|issuer-keys|client-identity|key-store|der|jaas|mechanisms)\b/
+const CLIENT_SECURITY = new RegExp(
+  '/security/(scram|acls|quotas|token-source|issuer-keys|client-identity|key-store|der|jaas|' +
+    'mechanisms)\\b',
+)
 
 describe('tools/release: the libraries', () => {
   it('loads no broker code', async () => {
