@@ -4,7 +4,6 @@ import { assertCovered, seeds, shortOrLong } from '../../base/testing/test-run.t
 import { GroupMember } from '../../libraries/client/group-member.ts'
 import { app, type Codec, json, string, topic } from '../../libraries/streams/app.ts'
 import { committedPositions } from '../../libraries/streams/predecessors.ts'
-import { ROWS_MAX } from '../../libraries/streams/stores/row-sample.ts'
 import { Site } from './backlog/site.ts'
 
 const PARTITIONS = 4
@@ -50,6 +49,10 @@ async function runOldRelease(site: Site, keys: readonly (readonly [number, numbe
   await site.start('a', counter(asWritten))
   await site.read('out', keys.length)
   await site.stop('a')
+  await forgetNotes(site)
+}
+
+async function forgetNotes(site: Site) {
   const positions = await site.all.ask(committedPositions(site.client, counter(asWritten)()))
   const member = new GroupMember(site.client, { group: 'shop', topics: ['in'] })
   await site.all.ask(member.join())
@@ -104,40 +107,64 @@ describe('the migration of keys that were stored as they were written', () => {
     })
   }
 
-  it("is repeated when the key's codec begins to encode it differently", async () => {
-    await Site.play('default', async (site) => {
+  it('leaves the keys of a codec that changes them each time', async () => {
+    await Site.play('prefix', async (site) => {
       await site.create('in', PARTITIONS)
       await site.create('out', 1)
-      const plain = json<unknown>()
-      const decode = (bytes: Buffer) => ({ region: 'eu', ...(plain.decode(bytes) as object) })
-      for (const codec of [plain, plain, { ...plain, decode }, { ...plain, decode }]) {
-        await site.start('a', counter(codec))
+      const plain = json<{ é: string }>()
+      const decode = (bytes: Buffer) => ({ é: `user:${plain.decode(bytes).é}` })
+      for (let run = 0; run < 3; run++) {
+        await site.start('a', counter({ ...plain, decode } as Codec<unknown>))
         await write(site, [[1, 0]], 1000)
         await site.runFor(1000)
         await site.stop('a')
+        await forgetNotes(site)
       }
-      const values = (await site.read('out', 4)).map(([, value]) => value)
-      assert.deepEqual(values, [1, 2, 3, 4])
+      const values = (await site.read('out', 3)).map(([, value]) => value)
+      assert.deepEqual(values, [1, 2, 3])
+    })
+  })
+
+  it("does not start if the key's codec has begun to encode one key differently", async () => {
+    await Site.play('default', async (site) => {
+      await site.create('in', PARTITIONS)
+      await site.create('out', 1)
+      const plain = json<{ é: number }>()
+      const decode = (bytes: Buffer) => {
+        const key = plain.decode(bytes)
+        return key.é === 8 ? { ...key, region: 'eu' } : key
+      }
+      const keys = Array.from({ length: 1200 }, (_, at) => [PARTITIONS * at, 0] as const)
+      await write(site, keys, 1000)
+      await site.start('a', counter(json()))
+      await site.read('out', keys.length)
+      await site.stop('a')
+      const changed = counter({ ...plain, decode } as Codec<unknown>)
+      const ended = site.launch('a', changed).then((run) => run.finished)
+      await assert.rejects(site.all.ask(ended), /has stored the key/)
+      site.running.delete('a')
+      await site.start('b', counter(json()))
+      await write(site, [[8, 0]], 1000)
+      assert.deepEqual((await site.read('out', keys.length + 1)).at(-1), ['8', 2])
     })
   })
 
   it('is not repeated at a later start, whether or not there was input', async () => {
     await Site.play('once', async (site) => {
-      // Every start checks the first keys of both stores.
-      const keyCount = 2 * ROWS_MAX + 100
       await runOldRelease(
         site,
-        Array.from({ length: keyCount }, (_, at) => [PARTITIONS * at, 1]),
+        IDS.map((id) => [id, 1]),
       )
-      let decodedCount = 0
-      const decode = (bytes: Buffer) => {
-        decodedCount++
-        return json<unknown>().decode(bytes)
+      let encodedCount = 0
+      const plain = json<unknown>()
+      const encode = (key: unknown) => {
+        encodedCount++
+        return plain.encode(key)
       }
       for (const [at, name] of ['a', 'a', 'b', 'b'].entries()) {
-        decodedCount = 0
-        await site.start(name, counter({ ...json<unknown>(), decode }))
-        assert.equal(decodedCount >= keyCount, at === 0)
+        encodedCount = 0
+        await site.start(name, counter({ ...plain, encode }))
+        assert.equal(encodedCount >= IDS.length, at === 0)
         if (at === 2) await write(site, [[0, 0]], 1000)
         await site.runFor(1000)
         await site.stop(name)

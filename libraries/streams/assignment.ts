@@ -13,7 +13,7 @@ import { Fetcher } from './fetcher.ts'
 import { DRAIN_MS_MAX } from './flow/calls/lanes.ts'
 import { expireCopy } from './flow/windows/windowed-state.ts'
 import { Membership } from './membership.ts'
-import { loadMigrated } from './migrations/migrate.ts'
+import { migrate } from './migrations/migrate.ts'
 import { progressIn } from './offset-metadata.ts'
 import { keyOf, type Output, type TopicPartition } from './partition.ts'
 import { committersOf } from './predecessors.ts'
@@ -24,7 +24,7 @@ import { StateDirectories } from './state/state-directories.ts'
 import { StoreCopies } from './state/store-copies.ts'
 import { StoreOpener } from './state/store-opener.ts'
 import { querySourceOf } from './stores/foreign-records.ts'
-import type { StoreAccess } from './task-stores.ts'
+import { loadStores, type StoreAccess } from './task-stores.ts'
 import type { Remote } from './tasks/queries.ts'
 import { TopicIds } from './topic-watch.ts'
 
@@ -154,7 +154,8 @@ export class Assignment implements Holder, CommitListener {
       if (ends === undefined) throw UNWANTED
       return ends
     }
-    return loadMigrated({ ...access, commit }, app, position)
+    const migrated = await migrate({ ...access, commit }, app, position)
+    return { position: migrated, stores: await loadStores(access, app, migrated) }
   }
 
   onClaimed(place: TopicPartition): void {

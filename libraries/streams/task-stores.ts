@@ -6,6 +6,7 @@ import type { Backfill, LoadedStore, Node } from './graph/graph.ts'
 import type { Position } from './partition.ts'
 import type { CommittedStore, StoredValue, StoreSource } from './state/committed-store.ts'
 import { topicSourceOf } from './stores/foreign-records.ts'
+import { checkKeysAreFound } from './stores/key-encodings.ts'
 import { RowSample, type Verdict } from './stores/row-sample.ts'
 import type { SchemaWaiter } from './stores/schema-codecs.ts'
 import type { Store } from './stores/store.ts'
@@ -56,6 +57,9 @@ export async function loadStores(
       samples.push(sample)
     }
     const hasEqualKeys = position.withEqualKeys?.some((name) => name === store!.handler) === true
+    if (!hasEqualKeys && !position.withOldRows?.includes(store!.name)) {
+      await checkKeysAreFound(store!, own.committed)
+    }
     return [store!.name, { ...own, samples, hasEqualKeys, ...(backfill && { backfill }) }] as const
   })
   return new Map<string, LoadedStore>(await Promise.all(loaded))

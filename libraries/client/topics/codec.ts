@@ -227,6 +227,10 @@ export const storedJson: Codec<unknown> = {
   decode: decodeStored,
 }
 
+/** Whether a codec is JSON without a schema, so that decoding changes no value. */
+export const isPlainJson = ({ decode }: Codec<unknown>): boolean =>
+  decode === decodeJson || decode === decodeStored
+
 /** Returns the variant of a codec for the values in stores and repartition topics. */
 export function storedCodecOf<T>(codec: Codec<T>): Codec<T> {
   if (codec.encode === encodeJson && codec.decode === decodeJson) return storedJson as Codec<T>

@@ -5,9 +5,10 @@
  */
 import { bytesOf } from '../../../base/byte-text.ts'
 import { groupBy } from '../../../base/group-by.ts'
+import { canHaveSpellings } from '../stores/key-encodings.ts'
 import type { Store } from '../stores/store.ts'
 import { sourceOf } from '../stores/store-form.ts'
-import { canHaveSpellings, isTaken, spellingsIn } from './spellings.ts'
+import { isTaken, spellingsIn } from './spellings.ts'
 import type { Migration, OpenStore, Step } from './step.ts'
 
 export const handlerKeys: Step = {

@@ -5,9 +5,10 @@
  */
 import { bytesOf } from '../../../base/byte-text.ts'
 import type { CommittedStore } from '../state/committed-store.ts'
+import { canHaveSpellings } from '../stores/key-encodings.ts'
 import type { Store } from '../stores/store.ts'
 import { hasCurrentChangelog } from '../task-stores.ts'
-import { canHaveSpellings, isTaken, spellingsIn } from './spellings.ts'
+import { isTaken, spellingsIn } from './spellings.ts'
 import type { Migration, Step } from './step.ts'
 
 export const tableKeys: Step = {
@@ -17,10 +18,12 @@ export const tableKeys: Step = {
   async run(migration, tables) {
     const { access, position } = migration
     const { partition } = position
+    const withOldRows: string[] = []
     for (const table of tables) {
       if (!(await hasCurrentChangelog(access, table, position))) continue
       const key = await moveRows(migration, table)
       if (key === undefined) continue
+      withOldRows.push(table.name)
       access.log(
         `table ${table.name} has stored key ${key} in partition ${partition} in a producer's ` +
           'encoding, which no lookup or update finds; give the table a new name, so that it is ' +
@@ -28,7 +31,7 @@ export const tableKeys: Step = {
         { event: 'streams.key_duplicated', store: table.name, partition, key },
       )
     }
-    return {}
+    return { withOldRows: withOldRows.length > 0 ? withOldRows : undefined }
   },
 }
 

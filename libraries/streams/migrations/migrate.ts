@@ -7,40 +7,15 @@
  */
 import { crc32c } from '../../../base/crc32c.ts'
 import type { Definition } from '../graph/definition.ts'
-import type { LoadedStore } from '../graph/graph.ts'
 import type { Position } from '../partition.ts'
-import { loadStores, storesWith } from '../task-stores.ts'
+import { storesWith } from '../task-stores.ts'
 import { handlerKeys } from './01-handler-keys.ts'
 import { tableKeys } from './02-table-keys.ts'
 import { wholeRows } from './03-whole-rows.ts'
-import { beginsWithSpelling } from './spellings.ts'
 import { Migration, type MigrationAccess, type Step } from './step.ts'
 
 /** A step's number is its place in this list, from 1. Offsets store it, so only append. */
 export const STEPS: readonly Step[] = [handlerKeys, tableKeys, wholeRows]
-
-/**
- * Migrates and restores the stores of a partition. A new release of the application can change the
- * encoding of keys, as when their schema gains a default. The steps that move keys then run again.
- */
-export async function loadMigrated(
-  access: MigrationAccess,
-  app: Definition,
-  found: Position,
-): Promise<{ position: Position; stores: ReadonlyMap<string, LoadedStore> }> {
-  const load = async (from: Position) => {
-    const position = await migrate(access, app, from)
-    return { position, stores: await loadStores(access, app, position) }
-  }
-  const loaded = await load(found)
-  for (const { store } of storesWith(app, found.topic)) {
-    if (!handlerKeys.appliesTo(store!, access) && !tableKeys.appliesTo(store!, access)) continue
-    if (!(await beginsWithSpelling(store!, loaded.stores.get(store!.name)!.committed))) continue
-    const forgotten = { migrated: [0, 0, ...loaded.position.migrated!.slice(2)], withOwnKeys: [] }
-    return load({ ...loaded.position, ...forgotten })
-  }
-  return loaded
-}
 
 /** Runs the steps that a partition still needs, and returns its position with their notes. */
 export async function migrate(
