@@ -74,7 +74,11 @@ export class ImageClusterView implements ClusterView {
       }
     }
     const areAclsChanged = image.acls !== before.acls
-    return topics.size > 0 || areAclsChanged ? { topics, areAclsChanged } : undefined
+    const newTopics = delta.createdTopics.flatMap(({ id }) => {
+      const topic = topicById(image, id)
+      return topic?.partitions[0]?.restore === undefined ? (infoOf(topic) ?? []) : []
+    })
+    return topics.size > 0 || areAclsChanged ? { topics, newTopics, areAclsChanged } : undefined
   }
 }
 

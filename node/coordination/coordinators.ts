@@ -50,7 +50,7 @@ export interface CoordinatorsDeps {
   readonly schemas: Coordinator
   readonly admitState: AdmitState
   readonly heapShortage: HeapShortage
-  readonly lags: Pick<ClusterLags, 'measure' | 'logStartOffsets'>
+  readonly lags: Pick<ClusterLags, 'measure' | 'logStartOffsets' | 'emptyOffsets'>
   readonly member: Pick<ClusterMember, 'self' | 'mesh' | 'brokerEpoch' | 'settings' | 'authorizer'>
 }
 
@@ -102,6 +102,7 @@ export class Coordinators {
       ...common,
       share: { states: this.shares.calls, measure: (positions) => deps.lags.measure(positions) },
       logStartOffsets: (wanted) => deps.lags.logStartOffsets(wanted),
+      emptyOffsets: (wanted) => deps.lags.emptyOffsets(wanted),
       budgetBytes: () => limitOf(member.settings(), world.heapBytes),
       options: groupOptions(settings),
       cluster: this.cluster,

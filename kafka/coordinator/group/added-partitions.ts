@@ -1,10 +1,11 @@
 /**
- * A group starts a partition at its beginning if that partition was added after the group's first
- * commit in the topic. Otherwise `auto.offset.reset=latest` would skip the records that arrive
+ * A group starts a partition at its beginning if that partition was added after the group started
+ * in the topic. Otherwise `auto.offset.reset=latest` would skip the records that arrive
  * before a consumer notices the partition.
  *
- * Each offset record has the partition count at that first commit. The starting offsets are derived
- * from it and not stored, so adding partitions takes no memory for the groups that never read them.
+ * Each offset record has the partition count at that start (group-starts.ts). The starting offsets
+ * are derived from it and not stored, so adding partitions takes no memory for the groups that
+ * never read them.
  */
 import type { ClusterView, TopicInfo } from './cluster-view.ts'
 import { type CommittedOffset, type GroupOffsets, hasStaleTopicId } from './offsets.ts'

@@ -34,5 +34,7 @@ export interface ClusterView {
 export interface ClusterChange {
   /** The names of the topics that were created or deleted, or that have more partitions. */
   readonly topics: ReadonlySet<string>
+  /** The created topics that start without records, unlike restored ones. */
+  readonly newTopics?: readonly TopicInfo[]
   readonly areAclsChanged: boolean
 }

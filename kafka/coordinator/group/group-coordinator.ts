@@ -111,6 +111,7 @@ import {
   stats,
 } from './group-reads.ts'
 import { GroupAdmission } from './group-sizes.ts'
+import type { EmptyOffsets, TopicPartition } from './group-starts.ts'
 import { Groups } from './groups.ts'
 import { type FetchedGroup, type LogStartOffsets, OffsetFetch } from './offset-fetch.ts'
 import type { PartitionError } from './offset-rules.ts'
@@ -134,6 +135,7 @@ export interface GroupCoordinatorDeps {
   readonly stateTopic: CoordinatorTopic
   readonly share: Pick<ShareGroupsDeps, 'states' | 'measure'>
   readonly logStartOffsets: LogStartOffsets
+  readonly emptyOffsets: EmptyOffsets
   /** Verifies or adds a partition with the transaction's coordinator; see TransactionsPort. */
   admit(admission: Admission): Promise<number>
   /** The value of `client.state.max.bytes` on this node. */
@@ -165,6 +167,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   readonly #stateTopic: CoordinatorTopic
   readonly #admit: (admission: Admission) => Promise<number>
   readonly #logStartOffsets: LogStartOffsets
+  readonly #emptyOffsets: EmptyOffsets
   readonly #runtime: CoordinatorRuntime<Groups, GroupRecord>
   readonly #admission: GroupAdmission
   readonly #consumerApis: ConsumerApis
@@ -177,6 +180,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     this.#stateTopic = deps.stateTopic
     this.#admit = deps.admit
     this.#logStartOffsets = deps.logStartOffsets
+    this.#emptyOffsets = deps.emptyOffsets
     this.lateRequests = new LateRequestGuard(clock)
     const shardOf = (groupId: string) => this.#shardOf(groupId)
     this.#admission = new GroupAdmission(deps.admitState, (groupId) => shardOf(groupId)?.state)
@@ -534,8 +538,19 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       }
       const isUnstable = (topic: string, partition: number) =>
         requireStable && groups.pending.has({ group: groupId, topic, partition })
-      fetch = new OffsetFetch(groups.cluster, isUnstable)
-      return fetch.read(group, groups.committed(groupId))
+      const missing: TopicPartition[] = []
+      const isAdded = (topic: string, partition: number) => {
+        const info = groups.readTopic(groupId, topic)
+        if (info === undefined) return false
+        if (groups.starts.onMissing(groupId, info, partition)) return true
+        missing.push({ topic, partition })
+        return false
+      }
+      fetch = new OffsetFetch(groups.cluster, isUnstable, isAdded)
+      const result = fetch.read(group, groups.committed(groupId))
+      // The response does not wait for the leaders of these partitions.
+      if (missing.length > 0) void groups.starts.measure(groupId, missing, this.#emptyOffsets)
+      return result
     }, reject)
     await fetch?.skipDeletedRecords(this.#logStartOffsets)
     return fetched

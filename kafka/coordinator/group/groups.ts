@@ -33,8 +33,9 @@ import { type ShardPort, type StateMachine, sweepEvery } from '../shard.ts'
 import { SHARE_STATE_BYTES } from '../share/share-states.ts'
 import { ScheduledTask } from '../timers.ts'
 import { type GroupPositions, withAddedPartitions } from './added-partitions.ts'
+import { ClassicGroup } from './classic-group.ts'
 import { ClassicStore } from './classic-store.ts'
-import type { ClusterChange, ClusterView } from './cluster-view.ts'
+import type { ClusterChange, ClusterView, TopicInfo } from './cluster-view.ts'
 import { ConsumerStore } from './consumer/consumer-store.ts'
 import type {
   CommitTopic,
@@ -45,6 +46,7 @@ import type {
   MemberClaim,
 } from './group.ts'
 import { type AdmitBytes, EMPTY_GROUP_BYTES } from './group-sizes.ts'
+import { GroupStarts } from './group-starts.ts'
 import type { JoinReply } from './join.ts'
 import { OffsetRules, type PartitionError } from './offset-rules.ts'
 import { type GroupPosition, hasStaleTopicId, Offsets } from './offsets.ts'
@@ -76,6 +78,7 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
    * set if it ends during the verification.
    */
   readonly asked = new Set<OpenTransaction>()
+  readonly starts: GroupStarts
   readonly cluster: ClusterView
   readonly history: RebalanceHistory
   readonly classic: ClassicStore
@@ -97,15 +100,23 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
     this.consumer = new ConsumerStore(deps, port, this)
     this.share = new ShareStore(deps, port, this)
     this.#stores = [this.consumer, this.share, this.classic]
-    this.#offsetRules = new OffsetRules(deps, this.offsets, this.pending)
+    const { cluster, offsets, pending } = this
+    this.starts = new GroupStarts({
+      cluster,
+      port,
+      offsets,
+      pending,
+      commit: (...start) => this.#offsetRules.commitStart(...start),
+    })
+    this.#offsetRules = new OffsetRules(deps, offsets, pending, this.starts)
   }
 
   get sizeBytes(): number {
-    const { classic, consumer, share, offsets, pending } = this
+    const { classic, consumer, share, offsets, pending, starts } = this
     const storedBytes = classic.sizeBytes + consumer.sizeBytes + share.sizeBytes
     // During a load, the groups that consist only of offsets have yet to be created.
     const groupBytes = Math.max(storedBytes, offsets.groupCount * EMPTY_GROUP_BYTES)
-    return groupBytes + offsets.sizeBytes + pending.sizeBytes
+    return groupBytes + offsets.sizeBytes + pending.sizeBytes + starts.sizeBytes
   }
 
   get(groupId: string): Group | undefined {
@@ -131,6 +142,7 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
       if (record.value !== null) this.#ensureGroup(record.group)
       this.pending.outdate(record)
       this.offsets.replay(record)
+      this.starts.onCommitted(record.group)
       return
     }
     const store = this.#storeOf(kindOfRecord(record))
@@ -152,6 +164,7 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
     for (const record of this.pending.end(producerId, isCommit)) {
       this.#ensureGroup(record.group)
       this.offsets.replay(record)
+      this.starts.onCommitted(record.group)
     }
   }
 
@@ -176,10 +189,24 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
 
   deactivate(error: number): void {
     for (const store of this.#stores) store.deactivate?.(error)
+    this.starts.close()
   }
 
   onClusterChanged(change: ClusterChange): void {
     for (const store of this.#stores) store.onClusterChanged?.(change)
+    const { newTopics = [] } = change
+    if (newTopics.length === 0) return
+    for (const group of this.all()) {
+      for (const topic of newTopics) {
+        if (reads(group, topic.name)) this.starts.onCreated(group.groupId, topic)
+      }
+    }
+  }
+
+  /** Returns the topic if it exists and the group's members are subscribed to it. */
+  readTopic(groupId: string, topic: string): TopicInfo | undefined {
+    const group = this.get(groupId)
+    return group !== undefined && reads(group, topic) ? this.cluster.topic(topic) : undefined
   }
 
   /** Not for consumer groups with members. `reply` is called exactly once, now or later. */
@@ -356,6 +383,7 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
     if (group.state !== 'Empty') return response(NON_EMPTY_GROUP)
     const records = this.#offsetRules.deleteAll(groupId).concat(this.tombstones(group))
     this.history.forget(groupId)
+    this.starts.forget(groupId)
     return { records, response: NONE }
   }
 
@@ -379,9 +407,17 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
 
   /** Returns tombstones for expired offsets, and for an empty group that has no offsets left. */
   #expire(group: Group): GroupRecord[] {
+    this.starts.forget(group.groupId, (topic) => !reads(group, topic))
     const { records, isAll } = this.#offsetRules.expire(group)
     if (!isAll || !group.canExpire) return records
     this.history.forget(group.groupId)
     return records.concat(this.tombstones(group))
   }
+}
+
+/** Unlike `isSubscribedTo`, this is false if the subscriptions of a classic group are unknown. */
+function reads(group: Group, topic: string): boolean {
+  if (group.kind === 'share' || group.members.size === 0) return false
+  const isKnown = !(group instanceof ClassicGroup) || group.subscribedTopics !== undefined
+  return isKnown && group.isSubscribedTo(topic)
 }

@@ -28,14 +28,23 @@ export type LogStartOffsets = (
   partitions: readonly { topic: string; partition: number }[],
 ) => Promise<readonly number[]>
 
+const BEGINNING = { offset: 0, leaderEpoch: -1, metadata: '', isDerived: true } as const
+
 /** The response for one group. */
 export class OffsetFetch {
   readonly #lookup: TopicLookup
   readonly #isUnstable: (topic: string, partition: number) => boolean
+  readonly #isAdded: (topic: string, partition: number) => boolean
   readonly #derived: { topic: string; partition: number; result: { committedOffset: number } }[] =
     []
 
-  constructor(lookup: TopicLookup, isUnstable: (topic: string, partition: number) => boolean) {
+  /** `isAdded` is called for each partition without an offset; see group-starts.ts. */
+  constructor(
+    lookup: TopicLookup,
+    isUnstable: (topic: string, partition: number) => boolean,
+    isAdded: (topic: string, partition: number) => boolean,
+  ) {
+    this.#isAdded = isAdded
     this.#lookup = lookup
     this.#isUnstable = isUnstable
   }
@@ -83,8 +92,9 @@ export class OffsetFetch {
     return found
   }
 
-  #result(topic: string, partition: number, position: Position | undefined): FetchedPartition {
+  #result(topic: string, partition: number, found: Position | undefined): FetchedPartition {
     if (this.#isUnstable(topic, partition)) return absent(partition, UNSTABLE_OFFSET_COMMIT)
+    const position = found ?? (this.#isAdded(topic, partition) ? BEGINNING : undefined)
     if (position === undefined) return absent(partition)
     const result = {
       partitionIndex: partition,

@@ -12,8 +12,10 @@ import {
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import type { Decision } from '../decision.ts'
 import { DELETED_OFFSET, isDeleted } from './added-partitions.ts'
+import type { TopicInfo } from './cluster-view.ts'
 import type { CommitTopic, Group } from './group.ts'
 import type { AdmitBytes } from './group-sizes.ts'
+import type { GroupStarts } from './group-starts.ts'
 import { type CommittedOffset, hasStaleTopicId, type Offsets, offsetTombstone } from './offsets.ts'
 import type { GroupDeps } from './options.ts'
 import type { PendingOffsets } from './pending-offsets.ts'
@@ -28,8 +30,10 @@ export class OffsetRules {
   readonly #deps: GroupDeps
   readonly #offsets: Offsets
   readonly #pending: PendingOffsets
+  readonly #starts: GroupStarts
 
-  constructor(deps: GroupDeps, offsets: Offsets, pending: PendingOffsets) {
+  constructor(deps: GroupDeps, offsets: Offsets, pending: PendingOffsets, starts: GroupStarts) {
+    this.#starts = starts
     this.#deps = deps
     this.#offsets = offsets
     this.#pending = pending
@@ -56,9 +60,7 @@ export class OffsetRules {
     const mayGrow = bytes === 0 || admit?.(bytes) !== false
     const records: GroupRecord[] = []
     const response = topics.map(({ name, topicId, partitions }) => {
-      const firstPartitionCount =
-        this.#offsets.firstCountOf(group, name, topicId) ||
-        (this.#deps.cluster.topic(name)?.partitionCount ?? 0)
+      const firstPartitionCount = this.#firstCountOf(group, name, topicId)
       return partitions.map((partition) => {
         const { partitionIndex } = partition
         const metadata = partition.committedMetadata ?? ''
@@ -90,6 +92,21 @@ export class OffsetRules {
     return { records, response }
   }
 
+  /** Returns the record that commits the offset at which a group has started in a partition. */
+  commitStart(group: string, topic: TopicInfo, partition: number, offset: number): GroupRecord {
+    const times = { commitTimestampMs: this.#deps.clock.nowMs(), expireTimestampMs: -1 }
+    const committed = { offset, leaderEpoch: -1, metadata: '', topicId: topic.id, ...times }
+    const firstCount = this.#firstCountOf(group, topic.name, topic.id)
+    return recordOf({ group, topic: topic.name, partition }, committed, firstCount)
+  }
+
+  #firstCountOf(group: string, name: string, topicId: string): number {
+    const storedCount = this.#offsets.firstCountOf(group, name, topicId)
+    if (storedCount > 0) return storedCount
+    const topic = this.#deps.cluster.topic(name)
+    return topic?.partitionCount ? this.#starts.firstCountOf(group, topic) : 0
+  }
+
   /** Deletes the offsets of topics that the group is not subscribed to (KIP-496). */
   delete(
     group: Group,
@@ -99,6 +116,7 @@ export class OffsetRules {
     const response = topics.map(({ name, partitions }) => {
       const errorCode = group.isSubscribedTo(name) ? GROUP_SUBSCRIBED_TO_TOPIC : NONE
       if (errorCode === NONE) {
+        this.#starts.forget(group.groupId, (topic) => topic === name)
         for (const record of this.#removals(group.groupId, name, partitions)) records.push(record)
       }
       return partitions.map((partitionIndex) => ({ partitionIndex, errorCode }))

@@ -45,7 +45,7 @@ export const offsetCommitValue = struct({
   commitTimestamp: int64({ saturates: true }),
   expireTimestamp: int64({ since: 1, until: 1, default: -1, ignorable: true, saturates: true }),
   topicId: uuid({ since: 4, tag: 0, default: ZERO_UUID, ignorable: true }),
-  /** The topic's partition count at the group's first commit, or 0; see added-partitions.ts. */
+  /** The topic's partition count when the group started in it, or 0; see added-partitions.ts. */
   firstPartitionCount: int32({ since: 4, tag: FIRST_COUNT_TAG, ignorable: true }),
   /** Kafka stores an expiry time in version 1, which has no tagged fields. */
   taggedExpireTimestamp: int64({

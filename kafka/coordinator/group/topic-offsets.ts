@@ -72,7 +72,7 @@ export class TopicOffsets {
     return lastMs
   }
 
-  /** Returns the topic's partition count at the group's first commit, or 0 if that is unknown. */
+  /** Returns the topic's partition count when the group started in it, or 0 if that is unknown. */
   firstCountOf(topicId: string): number {
     return topicId === this.#countedId ? this.#firstCount : 0
   }

@@ -13,7 +13,7 @@ import type { CommittedPosition, PartitionLag } from '../../../proto/generated/m
 import { CLUSTER_LAG } from '../../../proto/methods.ts'
 import { type CallRoute, callRoute, unlessFailed } from '../../peers/call-route.ts'
 import { helloOf, type SelfIdentity } from '../../peers/hello.ts'
-import { type PartitionLags, UNKNOWN_LAG } from './partition-lags.ts'
+import { PAST_END, type PartitionLags, UNKNOWN_LAG } from './partition-lags.ts'
 
 export type { CommittedPosition, PartitionLag } from '../../../proto/generated/messages.ts'
 
@@ -27,6 +27,10 @@ export interface ClusterLagsDeps {
   readonly local: Pick<PartitionLags, 'measure' | 'measureWaiting'>
   image(): MetadataImage
   peer(nodeId: number): RpcPeer
+}
+
+function pastEnd({ topic, partition }: Omit<CommittedPosition, 'offset'>): CommittedPosition {
+  return { topic, partition, offset: PAST_END }
 }
 
 export class ClusterLags {
@@ -63,12 +67,28 @@ export class ClusterLags {
   async logStartOffsets(
     partitions: readonly Omit<CommittedPosition, 'offset'>[],
   ): Promise<number[]> {
-    // The measurement of an offset past the end reads no records.
-    const offset = Number.MAX_SAFE_INTEGER
-    const lags = await this.measure(
-      partitions.map(({ topic, partition }) => ({ topic, partition, offset })),
-    )
+    const lags = await this.measure(partitions.map(pastEnd))
     return lags.map(({ isKnown, startOffset }) => (isKnown ? startOffset : 0))
+  }
+
+  /**
+   * Returns the end offset of each empty partition, and undefined for the others. Only leaders are
+   * asked, because a follower may lack records.
+   */
+  async emptyOffsets(
+    partitions: readonly Omit<CommittedPosition, 'offset'>[],
+  ): Promise<(number | undefined)[]> {
+    const { topics } = this.#deps.image()
+    const lags = partitions.map(() => UNKNOWN_LAG)
+    const leaders = partitions.map(({ topic, partition }) => {
+      const state = topics.get(topic)?.partitions[partition]
+      // A partition that is being restored has yet to receive its old records.
+      return (state?.restore?.stage ?? 'done') === 'done' ? state?.leader : undefined
+    })
+    await this.#fill(partitions.map(pastEnd), lags, (at) => leaders[at])
+    return lags.map(({ isKnown, startOffset, endOffset }) =>
+      isKnown && startOffset === endOffset ? endOffset : undefined,
+    )
   }
 
   /** Asks the leaders for the records after these start offsets that no member has received. */

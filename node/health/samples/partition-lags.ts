@@ -26,6 +26,12 @@ const GENERATION_SCANS_MAX = 20_000
 /** Kafka's default transaction timeout. A shorter wait for a transaction is not lag. */
 const BLOCKED_AFTER_MS = 60_000
 
+/**
+ * A position at this offset reads no records, and gets the log end offset as its `endOffset`. The
+ * high watermark of a leader that has just started can hide records that are long committed.
+ */
+export const PAST_END = Number.MAX_SAFE_INTEGER
+
 export const UNKNOWN_LAG: PartitionLag = {
   isKnown: false,
   records: 0,
@@ -97,7 +103,7 @@ export class PartitionLags {
         if (slices.isOver()) await slices.rest()
       }
     }
-    return rows.map((row) => {
+    return rows.map((row, at) => {
       if (row === undefined) return UNKNOWN_LAG
       const { partition, endOffset, startOffset, heldRecords, scan } = row
       const isBlocked = partition.lastStableOffset < partition.highWatermark
@@ -108,7 +114,7 @@ export class PartitionLags {
         records: scan.unread.lag(endOffset),
         oldestTimestampMs: scan.unread.oldestTimestampMs,
         startOffset,
-        endOffset,
+        endOffset: positions[at]!.offset === PAST_END ? partition.logEndOffset : endOffset,
         ...(blockedMs >= BLOCKED_AFTER_MS && { blockedMs, blockedRecords: heldRecords }),
       }
     })

@@ -18,6 +18,7 @@ import type { AdmitState } from '../../../state-budget.ts'
 import { emptyResult } from '../../share/operations.ts'
 import { MemoryLog, MemoryPartition } from '../../testing/memory-log.ts'
 import { GroupCoordinator } from '../group-coordinator.ts'
+import type { EmptyOffsets } from '../group-starts.ts'
 import { DEFAULT_GROUP_OPTIONS, type GroupOptions } from '../options.ts'
 import { MemoryCluster } from './memory-cluster.ts'
 
@@ -71,6 +72,7 @@ export class GroupWorld {
     this.coordinator = new GroupCoordinator({
       share: { states: { perform: async () => emptyResult() }, measure: async () => [] },
       logStartOffsets: async (partitions) => partitions.map(() => this.logStartOffset),
+      emptyOffsets: (partitions) => this.emptyOffsets(partitions),
       clock: this.clock,
       turn: new Turn(this.clock),
       random: new SimRandom(seed),
@@ -97,6 +99,7 @@ export class GroupWorld {
   heapShortage: string | undefined
   /** Applies to all partitions. */
   logStartOffset = 0
+  emptyOffsets: EmptyOffsets = async (partitions) => partitions.map(() => undefined)
 
   /** Stands in for the transaction coordinator. */
   admit: (admission: Admission) => Promise<number> | number = () => 0
