@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { CorruptionError, StorageError } from '../../../base/errors.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { seeds } from '../../../base/testing/test-run.ts'
-import { batchSizeAt } from '../../../base/wire/batch/batch-layout.ts'
+import { batchSizeAt, lastOffsetAt, maxTimestampAt } from '../../../base/wire/batch/batch-layout.ts'
 import { decodeBatches, encodeBatch } from '../../../base/wire/batch/records.ts'
 import { ReadPlan } from '../partition-log.ts'
 import { DIRECTORY, LogFixture } from '../write/testing/log-fixture.ts'
@@ -51,11 +51,56 @@ function fetch({ log }: LogFixture, fromOffset: number): number[][] | undefined 
   }
 }
 
-const HISTORIES: Record<string, (fixture: LogFixture) => Promise<unknown>> = {
+/** Rewrites the indexes as a release did that indexed a segment with gaps like any other. */
+async function thinIndexes(fixture: LogFixture): Promise<void> {
+  for (const { name } of fixture.log.reader.segmentFiles()) {
+    const segment = fixture.segmentAt(Number(name.slice(0, 20)))
+    const { indexes, hasGaps } = segment
+    const bytes = fixture.disk.peek(segment.path)
+    indexes.clear()
+    segment.hasGaps = false
+    for (let at = 0; at < bytes.length; at += batchSizeAt(bytes, at)) {
+      const size = batchSizeAt(bytes, at)
+      indexes.note(at, size, lastOffsetAt(bytes, at), maxTimestampAt(bytes, at), 300)
+    }
+    segment.hasGaps = hasGaps
+    indexes.save()
+    indexes.isDurable = false
+  }
+  await fixture.checkpoint()
+  await fixture.done(fixture.log.close())
+  await fixture.restart(true)
+}
+
+const scrub = ({ log }: LogFixture) =>
+  log.repair.scrub({ isDue: () => true, rest: async () => true })
+
+const HISTORIES: Record<string, (fixture: LogFixture, random: SimRandom) => Promise<unknown>> = {
   'has copied them': async () => {},
   async 'has recovered from a crash'(fixture) {
     await fixture.restart()
     await fixture.checkpoint()
+  },
+  async 'has scrubbed its sparse indexes'(fixture) {
+    await thinIndexes(fixture)
+    await fixture.done(scrub(fixture))
+    await fixture.checkpoint()
+    await fixture.restart()
+    const operations = fixture.heal()
+    await fixture.done(scrub(fixture))
+    assert.deepEqual(operations, [], 'an index is completed only once')
+    assert.equal(fixture.probe.rebuiltIndexes, 0, 'a sparse index is not corrupt')
+  },
+  async 'has crashed while it scrubbed its sparse indexes'(fixture, random) {
+    await thinIndexes(fixture)
+    const { logEndOffset } = fixture.log
+    scrub(fixture).catch(() => {})
+    await fixture.world.runFor(random.below(30))
+    if (random.chance(0.7)) fixture.host.powerLoss()
+    await fixture.restart()
+    assert.equal(fixture.log.logEndOffset, logEndOffset)
+    await fixture.done(scrub(fixture))
+    assert.equal(fixture.log.integrity.needsRepair, false)
   },
   async 'has rebuilt its indexes'(fixture) {
     await fixture.done(fixture.log.close())
@@ -77,7 +122,7 @@ describe('storage/log/read: a corrupt base offset', () => {
         for (const seed of seeds(40)) {
           const random = new SimRandom(seed)
           const { fixture, offsets, firstMs } = await followerOf(random, hasGaps)
-          await happen(fixture)
+          await happen(fixture, random)
           flipBaseOffset(fixture, random)
           const { log } = fixture
           for (let lookup = 0; lookup < 30; lookup++) {

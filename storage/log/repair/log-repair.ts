@@ -203,7 +203,7 @@ export class LogRepair {
 
   /** Verifies the segments that are due. Rejects with StorageError. */
   scrub(pace: ScrubPace): Promise<void> {
-    return scrubSegments(this.#state, pace)
+    return scrubSegments(this.#state, this.#upkeep, pace)
   }
 
   needsScrub(pace: Pick<ScrubPace, 'isDue'>): boolean {

@@ -14,10 +14,12 @@ import type { Logger } from '../../../base/logger.ts'
 import { Pauses } from '../../../base/pauses.ts'
 import { inBackground, walk } from '../../../base/slices.ts'
 import { readOrGarbage } from '../files/unreadable.ts'
+import type { Verification } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
 import { ignoreStorageError } from '../shortage.ts'
 import type { LogState } from '../state/log-state.ts'
 import { examine, verifySegment } from '../state/verification.ts'
+import type { Housekeeping } from '../write/housekeeping.ts'
 
 export interface ScrubPace {
   /** Whether the segment should be read now. */
@@ -35,9 +37,14 @@ export function needsScrub(segment: Segment, pace: Pick<ScrubPace, 'isDue'>): bo
 /**
  * Verifies the segments of one log that are due, and reports damaged ones to the log. It reads from
  * the device, because the page cache can hide damage. The active segment is read up to the size
- * that it had when its scan began. Rejects with StorageError.
+ * that it had when its scan began. A segment with gaps and a sparse index gets a full one.
+ * Rejects with StorageError.
  */
-export async function scrubSegments(state: LogState, pace: ScrubPace): Promise<void> {
+export async function scrubSegments(
+  state: LogState,
+  upkeep: Pick<Housekeeping, 'completeIndex'>,
+  pace: ScrubPace,
+): Promise<void> {
   for (const segment of state.segmentsFrom(state.offsets.start)) {
     if (!needsScrub(segment, pace)) continue
     const known = segment.holes
@@ -53,12 +60,20 @@ export async function scrubSegments(state: LogState, pace: ScrubPace): Promise<v
       const isRead = verification.isSealed === (segment.state !== 'active')
       if (isRead) segment.scrubbedMs = state.deps.clock.monotonicMs()
       await segment.checkIndexes()
+      if (lacksIndexEntries(segment, verification)) await upkeep.completeIndex(segment)
       continue
     }
     state.deps.probe.corruptReads++
     if (isIntact) state.integrity.suspect(segment, true)
     if (JSON.stringify(verification.holes) !== JSON.stringify(known)) await examine(state, segment)
   }
+}
+
+/** Whether the segment has gaps, and batches whose base offset no index entry confirms. */
+function lacksIndexEntries(segment: Segment, verified: Verification): boolean {
+  if (!segment.hasGaps || segment.state === 'gone' || segment.cuts !== verified.cuts) return false
+  const verifiedBytes = verified.stretches.at(-1)?.toPosition ?? 0
+  return segment.indexes.offsets.floorOfPosition(verifiedBytes - 1) + 1 < verified.batchCount
 }
 
 export interface ScrubbingOptions {

@@ -43,6 +43,8 @@ export interface Verification {
   /** In order, covering the segment as it was when the verification began. */
   readonly stretches: readonly Stretch[]
   readonly holes: readonly Stretch[]
+  /** The number of intact batches. */
+  readonly batchCount: number
   /** The segment's truncation count. The result is invalid once that count has changed. */
   readonly cuts: number
   readonly isSealed: boolean

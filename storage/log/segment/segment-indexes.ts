@@ -82,6 +82,8 @@ export class SegmentIndexes implements IndexOwner {
   isDurable = false
   /** An index is invalid or missing, and maintenance will rebuild it. */
   needsRebuild = false
+  /** The reason for `needsRebuild` is not corruption, but a sparse index of a segment with gaps. */
+  isSparse = false
   /** The transaction index may be incomplete, because it was rebuilt across a corrupt range. */
   mayLackAborts = false
   /** The number of calls of `adopt`. */

@@ -73,12 +73,19 @@ async function rebuildIndexes(state: LogState, segment: Segment): Promise<void> 
     segment.indexes.needsRebuild = false
     return
   }
-  deps.probe.rebuiltIndexes++
-  deps.logger.warn('Rebuilding the indexes of a segment from its records', {
-    event: 'log.indexes_rebuilt',
-    ...state.fields(),
-    baseOffset: segment.baseOffset,
-  })
+  const fields = { ...state.fields(), baseOffset: segment.baseOffset }
+  if (segment.indexes.isSparse) {
+    deps.logger.info('Indexing every batch of a compacted segment', {
+      event: 'log.index_completed',
+      ...fields,
+    })
+  } else {
+    deps.probe.rebuiltIndexes++
+    deps.logger.warn('Rebuilding the indexes of a segment from its records', {
+      event: 'log.indexes_rebuilt',
+      ...fields,
+    })
+  }
   const producers = await producersAt(state, segment.baseOffset)
   // Readers use the old indexes until the new ones are complete.
   const indexes = new SegmentIndexes(segment, { disk: deps.disk, shared: state.shared })

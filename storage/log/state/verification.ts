@@ -80,6 +80,7 @@ export async function verifySegment(
   return {
     stretches,
     holes: stretches.filter(({ isHole }) => isHole),
+    batchCount: map.batchCount,
     cuts,
     isSealed,
     undecided: [],
@@ -161,6 +162,7 @@ class StretchMap {
   /** The file position up to which the segment has been mapped. */
   position = 0
   offset: number
+  batchCount = 0
   #fromPosition = 0
   #fromOffset: number
   readonly #stretches: Stretch[] = []
@@ -172,6 +174,7 @@ class StretchMap {
   addBatch(toPosition: number, toOffset: number): void {
     this.position = toPosition
     this.offset = toOffset
+    this.batchCount++
     if (toPosition - this.#fromPosition >= STRETCH_BYTES) this.#close(false)
   }
 

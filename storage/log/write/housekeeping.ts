@@ -156,6 +156,15 @@ export class Housekeeping {
       .catch(ignoreStorageError)
   }
 
+  /** Closes a segment with gaps, and replaces its sparse index. Rejects with StorageError. */
+  async completeIndex(segment: Segment): Promise<void> {
+    const { indexes } = segment
+    indexes.isSparse ||= !indexes.needsRebuild
+    indexes.needsRebuild = true
+    await this.roll(segment)
+    await this.#syncAndRebuild()
+  }
+
   async #syncAndRebuild(): Promise<void> {
     await this.#run(async () => {
       await this.#writer.syncer.trySync()
