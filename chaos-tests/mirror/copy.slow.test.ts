@@ -11,9 +11,7 @@ import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { alterConfigs } from '../../libraries/client/admin/configs.ts'
 import { deleteGroup } from '../../libraries/client/admin/groups.ts'
 import { changeMirror, lookUpTopics, mirrorStatus } from '../../libraries/client/admin/mirror.ts'
-import { NO_APPEND_TIME } from '../../storage/log/state/append-times.ts'
 import { assertSame, textRecords } from './party.ts'
-import { runCommand } from './sim-commands.ts'
 import { SimPair } from './sim-pair.ts'
 
 const TOPIC = 'orders'
@@ -60,24 +58,6 @@ async function writeFor({ source, cluster }: SimPair, durationMs: number): Promi
 }
 
 describe('chaos-tests/mirror: the copy of records', () => {
-  it('counts the retention of copied records from their timestamps, on every replica', () =>
-    SimPair.play(1, 3, async (pair) => {
-      const { here, source, nodes } = pair
-      const old = () => textRecords(2, { timestampMs: here.cluster.clock.nowMs() - 8 * 86_400_000 })
-      await startCopy(pair)
-      await source.send(TOPIC, old())
-      await pair.pause(1000)
-      assert.equal(await outcomeOf(pair), 'copying')
-      await pair.pause(10_000)
-      const logs = nodes.map(({ running }) => running!.partitions.find(TOPIC, 0)!.log)
-      for (const log of logs) assert.equal(log.appendTimes.latest(0, 2), NO_APPEND_TIME)
-      await runCommand(pair, { command: 'promote' })
-      await pair.until('the copies have expired', () => logs.every((it) => it.logStartOffset === 2))
-      await here.send(TOPIC, old())
-      await pair.pause(20_000)
-      for (const log of logs) assert.deepEqual([log.logStartOffset, log.logEndOffset], [2, 4])
-    }))
-
   for (const seed of SEEDS) {
     it(`equals its source after kills and power losses on both sides (seed ${seed})`, () =>
       SimPair.play(seed, 3, async (pair) => {

@@ -1,13 +1,19 @@
 /** Plans `mirror back`, and checks its permissions. It changes nothing. */
 import { createHash } from 'node:crypto'
+import { forEachConcurrently } from '../../base/concurrency.ts'
 import { UserError } from '../../base/errors.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { counted } from '../../base/units.ts'
 import type { MirrorGroup, MirrorStatus, ReturnNotes } from '../../base/wire/messages/mirror.ts'
-import { lookUpTopics, settledEnds } from '../../libraries/client/admin/mirror.ts'
+import { readConfigs } from '../../libraries/client/admin/configs.ts'
+import {
+  lookUpTopics,
+  retainsFromAppend,
+  settledEnds,
+} from '../../libraries/client/admin/mirror.ts'
 import { exposureOf } from './access-plan.ts'
 import { AclSet } from './acl-set.ts'
-import { readPositions } from './groups.ts'
+import { CONCURRENT_REQUESTS, readPositions } from './groups.ts'
 import { expectPermissions, hiddenTopics } from './permissions.ts'
 import { linesOf, type Note, type Plan, planTopics, reconfigured } from './plan.ts'
 import type { Ends, QuietOptions } from './quiet.ts'
@@ -131,7 +137,7 @@ export async function planBack(sides: Sides, status: MirrorStatus, options: Back
   if (options.renumber && needsMarkers)
     plan.warnings.push('an earlier run has begun without --renumber')
   plan.leftOut.push(...linesOf(skipped), ...(await deletedPositions(sides, moving, allGroups)))
-  plan.warnings.push(...linesOf(stranded))
+  plan.warnings.push(...linesOf(stranded), ...(await earlierExpiry(sides, written, plan)))
   if (options.sourceRegistry === 'none')
     plan.warnings.push('no schema is moved back, so the two registries can issue the same IDs')
   await compareAccess(sides, moving, plan)
@@ -249,6 +255,28 @@ function describeRecords(topics: readonly ReturningTopic[], plan: Plan): void {
     .filter((one) => one.earliestOffset > one.sourceEarliestOffset)
     .map((one) => `${placeOf(one.topic, one.partition)} before offset ${one.earliestOffset}`)
   if (trimmed.length > 0) plan.leftOut.push(`the deletion of records: ${trimmed.join(', ')}`)
+}
+
+/** Names the topics in which a record with an old timestamp would expire earlier in the source. */
+async function earlierExpiry(
+  { here, source }: Sides,
+  topics: readonly MovedTopic[],
+  plan: Plan,
+): Promise<string[]> {
+  if (retainsFromAppend(await source.requests.retried(() => source.cluster.any()))) return []
+  const text =
+    'the source counts retention from timestamps, so raise retention.ms first if these topics ' +
+    'have backfilled records'
+  const planned = new Map(plan.topics.map(({ name, settings }) => [name, settings]))
+  const notes: Note[] = []
+  await forEachConcurrently(topics, CONCURRENT_REQUESTS, async ({ name, theirs }) => {
+    const configs = await readConfigs((theirs ? source : here).requests, { topic: name })
+    const value = (setting: string) => planned.get(name)?.[setting] ?? configs.get(setting)?.value
+    const expires =
+      value('cleanup.policy')?.includes('delete') && Number(value('retention.ms')) >= 0
+    if (expires && value('message.timestamp.type') !== 'LogAppendTime') notes.push({ name, text })
+  })
+  return linesOf(notes)
 }
 
 /** The way back deletes nothing, because its purpose may be to undo a deletion. */

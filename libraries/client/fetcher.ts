@@ -87,6 +87,8 @@ export interface PartitionEnd {
   readonly logStartOffset: number
   /** The monotonic time at which the fetch was sent. */
   readonly sentMs: number
+  /** The connection to the broker that has responded. */
+  readonly connection: BrokerConnection
 }
 
 export interface Truncation {
@@ -119,6 +121,8 @@ interface Fetch {
   readonly positions: readonly Position[]
   readonly maxBytes: number
   readonly sentMs: number
+  /** Set before the request is sent. */
+  connection?: BrokerConnection
   outcome: { readonly response: FetchResult } | { readonly error: unknown } | undefined
 }
 
@@ -153,6 +157,7 @@ type Read<T> = (
 interface Taking<T> {
   readonly found: Fetched<T>
   readonly sentMs: number
+  readonly connection: BrokerConnection
   readonly read: (batches: FetchedBatches) => ReturnType<Read<T>>
 }
 
@@ -605,7 +610,13 @@ export class Fetcher {
     const positions = [...fetch.positions, ...named]
     this.#fetches.delete(nodeId)
     const budget = { leftBytes: maxBytes }
-    const taking = { found, sentMs, read: (batches: FetchedBatches) => read(batches, budget) }
+    const connection = fetch.connection!
+    const taking = {
+      found,
+      sentMs,
+      connection,
+      read: (batches: FetchedBatches) => read(batches, budget),
+    }
     // Kafka enforces a quota with an empty response. The next fetch is delayed (KIP-219).
     const isThrottled =
       'response' in outcome &&
@@ -639,6 +650,7 @@ export class Fetcher {
     const { nodeId, session, positions, maxBytes } = pending
     const led = positions.filter(({ nearId }) => nearId !== nodeId)
     const connection = await this.#cluster.leaderNode(nodeId, led, this.#options.lane ?? 'fetch')
+    pending.connection = connection
     const newest = connection.version(fetch as never)
     const hasIds = positions.every(({ topicId }) => topicId !== ZERO_UUID)
     const version = hasIds ? newest : Math.min(newest, BY_NAME)
@@ -725,7 +737,7 @@ export class Fetcher {
     position: Position,
     answer: PartitionResult,
     { nodeEndpoints }: FetchResult,
-    { found, sentMs, read }: Taking<T>,
+    { found, sentMs, connection, read }: Taking<T>,
   ): void {
     const { topic, partition } = position
     if (answer.errorCode !== 0) {
@@ -743,7 +755,13 @@ export class Fetcher {
       this.#options.isolation === 'committed' ? answer.lastStableOffset : highWatermark
     position.endOffset = endOffset
     position.fetchedMs = sentMs
-    const end = { endOffset, highWatermark, logStartOffset: answer.logStartOffset, sentMs }
+    const end = {
+      endOffset,
+      highWatermark,
+      logStartOffset: answer.logStartOffset,
+      sentMs,
+      connection,
+    }
     this.#options.onEndOffset?.(topic, partition, end)
     if (preferredReadReplica !== -1) {
       position.nearId = preferredReadReplica

@@ -16,6 +16,7 @@ import {
 } from '../../base/wire/batch/batch-layout.ts'
 import type { RestoreImage } from '../../kafka/metadata/image/image.ts'
 import type { MirrorNote } from '../../kafka/metadata/tier/mirror-changes.ts'
+import { retainsFromAppend } from '../../libraries/client/admin/mirror.ts'
 import type { PartitionEnd, Truncation } from '../../libraries/client/fetcher.ts'
 import { DEFAULT_LOG_CONFIG } from '../../storage/log/config.ts'
 import { ReadPlan } from '../../storage/log/partition-log.ts'
@@ -211,7 +212,7 @@ export class SourceReader implements Subscriber {
     const endOffset = term.log.logEndOffset
     assert(this.#end !== undefined, 'a fetch reports its end before its batches')
     assert(this.#steps.length === 0, 'the log has all earlier blocks')
-    const sourceStart = this.#end.logStartOffset
+    const { logStartOffset: sourceStart, connection } = this.#end
     let block = this.#blocks.shift()!
     if (baseOffsetAt(block, 0) < endOffset) {
       await this.#compareLast(block.subarray(0, batchSizeAt(block, 0)))
@@ -227,7 +228,8 @@ export class SourceReader implements Subscriber {
     }
     const firstOffset = baseOffsetAt(block, 0)
     if (endOffset < Math.min(sourceStart, firstOffset)) this.#skipTo(firstOffset)
-    this.#steps.push(block)
+    // A fetch does not reveal the append times, but the copy is never earlier than the append.
+    this.#steps.push({ appendTimes: retainsFromAppend(connection) ? 'now' : [] }, block)
   }
 
   /** The skipped offsets may have had markers, so the open transactions are aborted among them. */

@@ -162,7 +162,8 @@ export interface MirrorPort {
 export const describeMirror = defineApiSchema({
   key: 1003,
   name: 'DescribeMirror',
-  versions: [0, 0],
+  /** Version 1 has the same fields. It shows that the node counts retention from the append. */
+  versions: [0, 1],
   flexibleSince: 0,
   /** Without `checksSource`, the source's end offsets are those of the last fetch. */
   request: struct({ checksSource: bool() }),

@@ -94,6 +94,10 @@ export function lookUpTopics(
 export const hidesLogEnd = (node: BrokerConnection): boolean =>
   node.knows(queueJobs.key) && !node.knows(describeMirror.key)
 
+/** Whether the broker keeps a record for `retention.ms` after its append, even if it is old. */
+export const retainsFromAppend = (node: BrokerConnection): boolean =>
+  node.knows(describeMirror.key) && node.version(describeMirror as never) >= 1
+
 /** Returns the end offsets once every record is replicated, so that no leader change moves them. */
 export function settledEnds(requests: AdminRequests, names: readonly string[]) {
   return requests.retried(async () => {

@@ -39,7 +39,7 @@ interface DatedLog {
   segmentsFrom(offset: number): Segment[]
 }
 
-/** The time of records that count from their timestamps alone, such as those of a mirror. */
+/** The time of records that count from their timestamps alone, such as copies from Kafka. */
 export const NO_APPEND_TIME = 0
 
 /** Apart from the ends of segments, the marks divide the log's age into at most this many steps. */

@@ -1,6 +1,8 @@
 /** What retention, checkpoints and a clean shutdown do to the files of a log. */
+
 import assert from 'node:assert/strict'
 import { CorruptionError } from '../../../base/errors.ts'
+import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { encodeMarker } from '../producers/transaction-index.ts'
 import { LogFixture, pathOf, TINY } from './testing/log-fixture.ts'
 
@@ -88,6 +90,20 @@ describe('storage/log/write: retention', () => {
         upkeep.maintain(fixture.nowMs + 2000, 3, keeper === 'hold' ? hold : undefined),
       )
       assert.deepEqual([fixture.read(), fixture.log.segmentCount()], ['bc', 2], keeper)
+    }
+  })
+
+  it('drops uploaded records by their timestamps only while the log is being copied', async () => {
+    const tier = { retentionMs: 60_000, retentionBytes: -1, isCopyDisabled: false }
+    for (const isCopy of [true, false]) {
+      const fixture = await LogFixture.of('', { ...EXPIRING, tier })
+      const old = { timestampMs: fixture.nowMs - 120_000, key: null, value: Buffer.from('a') }
+      await fixture.commit(encodeBatch([old], { leaderEpoch: 1 }), 'b')
+      await fixture.checkpoint()
+      fixture.log.retention.isSuspended = isCopy
+      fixture.log.retention.followTier(() => 1)
+      await fixture.done(fixture.maintain())
+      assert.equal(fixture.read(), isCopy ? 'b' : 'ab')
     }
   })
 

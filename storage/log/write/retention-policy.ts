@@ -130,7 +130,10 @@ export class RetentionPolicy {
     const appendedMs = this.#state.appendTimes.latest(baseOffset, nextOffset)
     // A timestamp in the future must not keep records on the disk that the tier already has.
     if (appendedMs !== NO_APPEND_TIME) {
-      return scope === 'local' ? appendedMs : Math.max(appendedMs, maxTimestampMs)
+      if (scope === 'total') return Math.max(appendedMs, maxTimestampMs)
+      // A mirror may date a topic's whole history by the copy, and that need not fit on the disk.
+      const isHistory = this.isSuspended && maxTimestampMs >= 0
+      return isHistory ? Math.min(appendedMs, maxTimestampMs) : appendedMs
     }
     const modifiedMs = () => this.#state.segmentAt(baseOffset).modifiedMs()
     if (maxTimestampMs < 0 && segment.sizeBytes > 0) return modifiedMs()

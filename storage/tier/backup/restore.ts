@@ -57,12 +57,15 @@ export interface RestoredTerm extends TieredTerm {
 /** Stands for missing records, which may have included the markers of the open transactions. */
 export const LOST = undefined
 
-/** Verified batches, `LOST`, the source's new log start offset, or the next batches' times. */
+/**
+ * Verified batches, `LOST`, the source's new log start offset, or the next batches' times. With
+ * 'now', they are dated like any other append.
+ */
 export type RestoreStep =
   | Buffer
   | typeof LOST
   | { readonly deleteBefore: number }
-  | { readonly appendTimes: readonly AppendMark[] }
+  | { readonly appendTimes: readonly AppendMark[] | 'now' }
 
 /** A record that its source does not date counts from its timestamp, and never from the copy. */
 const UNDATED: readonly AppendMark[] = [
@@ -92,8 +95,9 @@ export async function restorePartition(term: RestoredTerm, source: RestoreSource
     const { done, value: step } = await source.steps.next()
     if (done) return false
     if (step === LOST) offset = abortOpenTransactions(term, offset)
-    else if ('appendTimes' in step) appendTimes = [...step.appendTimes, ...UNDATED]
-    else if ('deleteBefore' in step) {
+    else if ('appendTimes' in step) {
+      appendTimes = step.appendTimes === 'now' ? [] : [...step.appendTimes, ...UNDATED]
+    } else if ('deleteBefore' in step) {
       offset = extendTo(term, step.deleteBefore, offset)
       await deleteBefore(term, step.deleteBefore)
     } else {
@@ -227,12 +231,19 @@ export function adapt(block: Buffer, fromOffset: number, leaderEpoch: number): B
   return block.subarray(start)
 }
 
+/** Dates a batch that the source does not have, without changing when the earlier ones expire. */
+function timeOfLastRecord({ log }: RestoredTerm): readonly AppendMark[] {
+  if (log.logEndOffset === log.logStartOffset) return UNDATED
+  const timeMs = log.appendTimes.latest(log.logEndOffset - 1, log.logEndOffset)
+  return Number.isFinite(timeMs) ? [{ endOffset: Number.MAX_SAFE_INTEGER, timeMs }] : []
+}
+
 /** Returns the new log end offset. */
 function append(
   term: RestoredTerm,
   batches: Buffer,
   expectedOffset: number,
-  appendTimes = UNDATED,
+  appendTimes = timeOfLastRecord(term),
 ): number {
   const { log } = term
   checkCurrent(term)
