@@ -125,7 +125,7 @@ describe('the migration of keys that were stored as they were written', () => {
     })
   })
 
-  it("does not start if the key's codec has begun to encode one key differently", async () => {
+  it('finds the state of a key after a change of its codec, and after a revert', async () => {
     await Site.play('default', async (site) => {
       await site.create('in', PARTITIONS)
       await site.create('out', 1)
@@ -140,12 +140,12 @@ describe('the migration of keys that were stored as they were written', () => {
       await site.read('out', keys.length)
       await site.stop('a')
       const changed = counter({ ...plain, decode } as Codec<unknown>)
-      const ended = site.launch('a', changed).then((run) => run.finished)
-      await assert.rejects(site.all.ask(ended), /has stored the key/)
-      site.running.delete('a')
-      await site.start('b', counter(json()))
-      await write(site, [[8, 0]], 1000)
-      assert.deepEqual((await site.read('out', keys.length + 1)).at(-1), ['8', 2])
+      for (const [at, build] of [changed, counter(json())].entries()) {
+        await site.start('a', build)
+        await write(site, [[8, 0]], 1000)
+        assert.deepEqual((await site.read('out', keys.length + at + 1)).at(-1), ['8', at + 2])
+        await site.stop('a')
+      }
     })
   })
 

@@ -1,14 +1,18 @@
 /** Restores the state stores of a task. */
+
+import { bytesOf } from '../../base/byte-text.ts'
 import { UserError } from '../../base/errors.ts'
+import { groupBy } from '../../base/group-by.ts'
 import type { Log } from '../client/observe/log.ts'
+import { isPlainJson } from '../client/topics/codec.ts'
 import type { Definition } from './graph/definition.ts'
 import type { Backfill, LoadedStore, Node } from './graph/graph.ts'
 import type { Position } from './partition.ts'
 import type { CommittedStore, StoredValue, StoreSource } from './state/committed-store.ts'
 import { topicSourceOf } from './stores/foreign-records.ts'
-import { checkKeysAreFound } from './stores/key-encodings.ts'
 import { RowSample, type Verdict } from './stores/row-sample.ts'
 import type { SchemaWaiter } from './stores/schema-codecs.ts'
+import { canHaveSpellings, Spellings, spellingsIn } from './stores/spellings.ts'
 import type { Store } from './stores/store.ts'
 import { sourceOf } from './stores/store-form.ts'
 import { loadStore } from './tasks/load.ts'
@@ -56,13 +60,73 @@ export async function loadStores(
       }
       samples.push(sample)
     }
-    const hasEqualKeys = position.withEqualKeys?.some((name) => name === store!.handler) === true
-    if (!hasEqualKeys && !position.withOldRows?.includes(store!.name)) {
-      await checkKeysAreFound(store!, own.committed)
-    }
-    return [store!.name, { ...own, samples, hasEqualKeys, ...(backfill && { backfill }) }] as const
+    return [store!.name, { ...own, samples, ...(backfill && { backfill }) }] as const
   })
-  return new Map<string, LoadedStore>(await Promise.all(loaded))
+  const stores = new Map<string, LoadedStore>(await Promise.all(loaded))
+  // Plain JSON always encodes a key in the same way, so its stores need no scan.
+  const scanned = storesWith(app, position.topic)
+    .map(({ store }) => store!)
+    .filter((one) => (one.isCopy ? access.backupOf(one) : one.handler) !== undefined)
+    .filter(
+      (one) => canHaveSpellings(one) && (!isPlainJson(one.key) || hasEqualKeys(position, one)),
+    )
+  for (const owned of groupBy(scanned, ({ handler, name }) => handler ?? name).values()) {
+    await findSpellings(access, position, owned, stores)
+  }
+  return stores
+}
+
+const hasEqualKeys = ({ withEqualKeys = [] }: Position, { handler = '' }: Store): boolean =>
+  withEqualKeys.includes(handler)
+
+/** Scans the stores of a handler, or the changelog of a table, and adds the result to `loaded`. */
+async function findSpellings(
+  access: StoreAccess,
+  position: Position,
+  stores: readonly Store[],
+  loaded: Map<string, LoadedStore>,
+): Promise<void> {
+  const { partition } = position
+  const all = stores.map(({ name }) => loaded.get(name)!.committed)
+  let spellings: Spellings | undefined
+  let duplicate: string | undefined
+  for (const [at, store] of stores.entries()) {
+    for await (const { id, stored } of spellingsIn(store, all[at]!)) {
+      if (store.isCopy) return logDuplicate(access, store, partition, stored)
+      // Restoring up to offset 0 gives an empty store.
+      const index = { name: `${store.handler}+keys`, changelog: store.changelog, isRebuilt: true }
+      spellings ??= new Spellings(store, await access.open(index, partition, 0))
+      if (!(await spellings.add(id, stored, all))) duplicate ??= stored
+    }
+  }
+  if (spellings === undefined) return
+  if (duplicate !== undefined && !hasEqualKeys(position, stores[0]!)) {
+    logDuplicate(access, stores[0]!, partition, duplicate)
+  }
+  for (const { name } of stores) {
+    const one = loaded.get(name)!
+    loaded.set(name, { ...one, spellings, committed: spellings.viewOf(one.committed) })
+  }
+}
+
+/** Reports a stored key that cannot be treated as the key that it equals. */
+export function logDuplicate(
+  { log }: Pick<StoreAccess, 'log'>,
+  store: Store,
+  partition: number,
+  stored: string,
+): void {
+  const key = bytesOf(stored).toString()
+  const name = store.handler ?? store.name
+  log(
+    store.isCopy
+      ? `table ${name} has stored key ${key} in partition ${partition} in another encoding, ` +
+          'which no lookup or update finds; give the table a new name, so that it is read again'
+      : `${name} has separate state or timers for key ${key} and an equal key in partition ` +
+          `${partition}, and possibly for others; they stay separate until the handler deletes ` +
+          'one, or until you give it a new name and process its input again',
+    { event: 'streams.key_duplicated', store: name, partition, key },
+  )
 }
 
 /** A task's stores are loaded with its first topic, and a table's store with its source topic. */

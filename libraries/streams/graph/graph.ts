@@ -12,6 +12,7 @@ import type { Output } from '../partition.ts'
 import type { CommittedStore, StoredValue } from '../state/committed-store.ts'
 import type { SortedKeys } from '../state/sorted-keys.ts'
 import type { Probe, RowSample } from '../stores/row-sample.ts'
+import type { Spellings } from '../stores/spellings.ts'
 import type { Store } from '../stores/store.ts'
 import type { Change } from '../stores/store-cache.ts'
 import type { UndoLog } from '../stores/undo.ts'
@@ -163,8 +164,8 @@ export interface LoadedStore {
   readonly backfill?: Backfill
   /** The rows that the changelog of a table lacks. The task writes them and empties the list. */
   readonly seed?: Omit<Change, 'key' | 'value'>[]
-  /** For a handler's store, whether some keys that are equal after decoding have separate state. */
-  readonly hasEqualKeys?: boolean
+  /** For a handler's store, present if some of the handler's keys are in another encoding. */
+  readonly spellings?: Spellings
   /** The rows that a recreated topic lacks. The task deletes them and empties the list. */
   readonly staleRows?: (readonly [key: string, timestampMs: number])[]
   /** For a table, a sample of its rows for each function that other state depends on. */

@@ -3,35 +3,25 @@
  * Release 0.2.0 filled a new changelog with the keys of the table's topic as they were written, so
  * that no lookup or update found those rows.
  */
-import { bytesOf } from '../../../base/byte-text.ts'
 import type { CommittedStore } from '../state/committed-store.ts'
-import { canHaveSpellings } from '../stores/key-encodings.ts'
 import type { Store } from '../stores/store.ts'
-import { hasCurrentChangelog } from '../task-stores.ts'
-import { isTaken, spellingsIn } from './spellings.ts'
+import { hasCurrentChangelog, logDuplicate } from '../task-stores.ts'
+import { canBeMoved, isTaken, spellingsIn } from './spellings.ts'
 import type { Migration, Step } from './step.ts'
 
 export const tableKeys: Step = {
   subject: 'keys',
   appliesTo: (store, access) =>
-    store.isCopy && access.backupOf(store) !== undefined && canHaveSpellings(store),
+    store.isCopy && access.backupOf(store) !== undefined && canBeMoved(store),
   async run(migration, tables) {
     const { access, position } = migration
     const { partition } = position
-    const withOldRows: string[] = []
     for (const table of tables) {
       if (!(await hasCurrentChangelog(access, table, position))) continue
       const key = await moveRows(migration, table)
-      if (key === undefined) continue
-      withOldRows.push(table.name)
-      access.log(
-        `table ${table.name} has stored key ${key} in partition ${partition} in a producer's ` +
-          'encoding, which no lookup or update finds; give the table a new name, so that it is ' +
-          'read again',
-        { event: 'streams.key_duplicated', store: table.name, partition, key },
-      )
+      if (key !== undefined) logDuplicate(access, table, partition, key)
     }
-    return { withOldRows: withOldRows.length > 0 ? withOldRows : undefined }
+    return {}
   },
 }
 
@@ -48,7 +38,7 @@ async function moveRows(migration: Migration, table: Store): Promise<string | un
     inTopic ??= await migration.readTopic(table)
     const isLatest = inTopic.get(own)?.value === rows.get(stored)!.value
     if (isLatest && !isTaken(rows, stored, own)) migration.move(rows, stored, own)
-    else left ??= bytesOf(stored).toString()
+    else left ??= stored
     await migration.commitIfFull()
   }
   return left

@@ -9,19 +9,16 @@ export interface MigrationNotes {
   readonly migrated?: readonly number[] | undefined
   /** The handlers that have separate state for equal keys, which step 1 cannot merge. */
   readonly withEqualKeys?: readonly string[] | undefined
-  /** The tables in which step 2 has had to leave rows under their old keys. */
-  readonly withOldRows?: readonly string[] | undefined
   /** Set once step 3 has run. Without it, release 0.7.0 reads the table's topic again. */
   readonly hasWholeRows?: true | undefined
 }
 
 /** Returns the notes that every later commit of a partition must repeat. */
 export function migrationNotesOf(notes: MigrationNotes): MigrationNotes {
-  const { migrated, withEqualKeys, withOldRows, hasWholeRows } = notes
+  const { migrated, withEqualKeys, hasWholeRows } = notes
   return {
     ...(migrated && { migrated }),
     ...(withEqualKeys && { withEqualKeys }),
-    ...(withOldRows && { withOldRows }),
     ...(hasWholeRows && { hasWholeRows }),
   }
 }

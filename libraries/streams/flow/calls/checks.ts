@@ -27,9 +27,9 @@ export class Checks {
   }
 
   /** Schedules the checks in a set of `time key`, and empties it. */
-  moveFrom(loaded: SortedKeys): void {
+  moveFrom(loaded: SortedKeys, idOf: (key: string) => string): void {
     for (let key = loaded.first(); key !== undefined; key = loaded.first()) {
-      this.add(key.slice(TIME_BYTES), timeAt(key, 0))
+      this.add(idOf(key.slice(TIME_BYTES)), timeAt(key, 0))
       loaded.delete(key)
     }
   }

@@ -15,6 +15,7 @@ import type { Output } from '../../partition.ts'
 import { type Failed, failedRecord, failedResult, unreadable } from '../../record-error.ts'
 import { dueText } from '../../state/layout.ts'
 import { handlerKeyOf } from '../../stores/foreign-records.ts'
+import type { Spellings } from '../../stores/spellings.ts'
 import type { Store } from '../../stores/store.ts'
 import type { Change } from '../../stores/store-cache.ts'
 import { GAP_MS_MAX, isAheadOfClock } from '../../time/partition-clock.ts'
@@ -79,7 +80,7 @@ class Keys implements Handler, Keeper {
   /** How often each timer has fired in a row while it was behind. */
   readonly #repeats = new Map<string, number>()
   readonly #forward: Forward | undefined
-  readonly #hasEqualKeys: boolean
+  readonly #spellings: Spellings | undefined
   timeMs = -1
 
   constructor(node: Node, spec: EachSpec, task: TaskContext, forward: Forward | undefined) {
@@ -93,7 +94,7 @@ class Keys implements Handler, Keeper {
     this.spec = spec
     this.#task = task
     const store = state ?? timers?.store
-    this.#hasEqualKeys = store !== undefined && task.load(store).hasEqualKeys === true
+    this.#spellings = store && task.load(store).spellings
     this.#state = state && this.#open(state)
     this.#timers = timers && this.#open(timers.store!)
     task.keep(node, this)
@@ -101,9 +102,15 @@ class Keys implements Handler, Keeper {
   }
 
   #open(store: Store): HandlerStore {
-    const { committed, index } = this.#task.load(store)
-    if (index !== undefined) this.#checks.moveFrom(index)
-    return new HandlerStore(committed)
+    const { committed, index, spellings } = this.#task.load(store)
+    if (index !== undefined) this.#checks.moveFrom(index, (key) => spellings?.idOf(key) ?? key)
+    return new HandlerStore(committed, spellings, (id) => this.#respell(id, undefined))
+  }
+
+  /** Sets or removes the spelling of a key, unless one of the stores uses the current one. */
+  #respell(id: string, stored: string | undefined): void {
+    if (this.#spellings === undefined || this.#state?.uses(id) || this.#timers?.uses(id)) return
+    this.#spellings.set(id, stored)
   }
 
   get uncommittedBytes(): number {
@@ -118,13 +125,20 @@ class Keys implements Handler, Keeper {
     this.#state?.onCommitted()
   }
 
-  /** Returns the ID of a record's key: its own encoding, unless another one has separate state. */
+  /** Returns the ID of a record's key, which is the same for all its encodings. */
   idOf({ record: { key, headers }, topic }: Undecoded): string | undefined {
     if (key === null) return undefined
     const id = textOf(topic.key === undefined ? key : handlerKeyOf(topic.key, key, headers))
-    if (!this.#hasEqualKeys) return id
+    if (!this.#spellings?.hasDuplicates) return id
     const written = textOf(key)
+    if (written === this.#spellings.storedKeyOf(id)) return id
     return (this.stateOf(written) ?? this.dueMsOf(written)) === undefined ? id : written
+  }
+
+  /** Stores a new key as it was written if others are, so that a former codec still finds it. */
+  keepSpelling(id: string, { record, from }: Undecoded, { change, dueMs }: Attempt): void {
+    if (this.#spellings === undefined || from !== undefined) return
+    if ((change ?? dueMs ?? null) !== null) this.#respell(id, textOf(record.key!))
   }
 
   stateOf(id: string): string | undefined {
@@ -300,6 +314,9 @@ class KeyJob implements Job {
     if (attempt !== undefined) {
       const setAtMs = this.#isHandled ? this.#timeMs : -1
       if (attempt.isTimer) this.#keys.limitRepeats(this.#id, attempt, setAtMs, this.#ticket)
+      else if (this.#isForRecord && this.#keys.spec.isUndecoded) {
+        this.#keys.keepSpelling(this.#id, this.#arrival!.value as Undecoded, attempt)
+      }
       this.#keys.keep(this.#id, this.#key, attempt, this.#ticket)
     }
     return this.#goOn()

@@ -6,6 +6,7 @@
 import type { Ticket } from '../../graph/call.ts'
 import type { Keeper } from '../../graph/graph.ts'
 import type { CommittedStore, StoredValue } from '../../state/committed-store.ts'
+import type { Spellings } from '../../stores/spellings.ts'
 import { CHANGE_BYTES, type Change } from '../../stores/store-cache.ts'
 
 interface Version {
@@ -23,14 +24,28 @@ function bytesOfVersion(id: string, version: Version | undefined): number {
 export class HandlerStore implements Keeper {
   uncommittedBytes = 0
   readonly #committed: CommittedStore
+  readonly #spellings: Spellings | undefined
+  /** Called when the deletion of a key has been committed. */
+  readonly #onDeleted: (id: string) => void
   /** The latest uncommitted version of each key. */
   readonly #latest = new Map<string, Version>()
   #finished = new Map<string, Version>()
   #taken: ReadonlyMap<string, Version> = NONE
   #serial = 0
 
-  constructor(committed: CommittedStore) {
+  constructor(
+    committed: CommittedStore,
+    spellings: Spellings | undefined,
+    onDeleted: (id: string) => void,
+  ) {
     this.#committed = committed
+    this.#spellings = spellings
+    this.#onDeleted = onDeleted
+  }
+
+  /** Whether a key has an entry or an uncommitted change, which may be its deletion. */
+  uses(id: string): boolean {
+    return this.#latest.has(id) || this.#committed.get(id) !== undefined
   }
 
   find(id: string): StoredValue | undefined {
@@ -55,7 +70,8 @@ export class HandlerStore implements Keeper {
     this.#finished = new Map()
     this.uncommittedBytes = 0
     const changes: Change[] = []
-    for (const [storeKey, { kept, timestampMs }] of this.#taken) {
+    for (const [id, { kept, timestampMs }] of this.#taken) {
+      const storeKey = this.#spellings?.storedKeyOf(id) ?? id
       changes.push({ key: undefined, value: undefined, timestampMs, storeKey, kept })
     }
     return changes
@@ -64,6 +80,7 @@ export class HandlerStore implements Keeper {
   onCommitted(): void {
     for (const [id, version] of this.#taken) {
       if (this.#latest.get(id) === version) this.#latest.delete(id)
+      if (version.kept === null) this.#onDeleted(id)
     }
     this.#taken = NONE
   }
