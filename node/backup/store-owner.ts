@@ -217,7 +217,8 @@ export class StoreOwner {
         ...(!isSameStore && newStore),
         ...dismissal,
         sequence: old.sequence + 1,
-        intervalMs: this.#intervalMs,
+        // A copy keeps the interval of its original for as long as that may be running.
+        intervalMs: Math.max(this.#intervalMs, this.mayDelete && !rival ? 0 : old.intervalMs),
         rivalClaim: rival === undefined ? null : renewalKey(namespace, rival),
       }
       const result = { storeId: claim.storeId, sequence: claim.sequence, writerId: this.#writerId }

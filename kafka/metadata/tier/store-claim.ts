@@ -31,7 +31,7 @@ export interface StoreClaim {
   readonly storedSequence: number
   /** The writer of that renewal. A copy of the cluster uses the same sequence numbers. */
   readonly storedWriterId: string
-  /** The time between renewals. */
+  /** The longest time between the renewals of any writer that may still be running. */
   readonly intervalMs: number
   /**
    * The proven brokers, which have found a renewal in their store, with their broker epochs at the
