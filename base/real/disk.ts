@@ -20,7 +20,7 @@ import { BoundedQueue } from '../queue.ts'
 import { alignedBuffer, DIRECT_BLOCK_BYTES } from './direct-io.ts'
 import { spaceOf } from './disk-space.ts'
 import { lockFile } from './lock.ts'
-import { DIRECTORY_MODE, FILE_MODE, makePrivate } from './private-directory.ts'
+import { directoryModeIn, FILE_MODE, makePrivate } from './private-directory.ts'
 
 const IN_FLIGHT_MAX = 64
 const ENTRIES_PER_TURN = 512
@@ -402,7 +402,7 @@ export function withRetries(platform: NodeJS.Platform, run: () => void): void {
  */
 function makePath(path: string): void {
   try {
-    fs.mkdirSync(path, DIRECTORY_MODE)
+    fs.mkdirSync(path, directoryModeIn(dirname(path)))
   } catch (error) {
     const code = isErrno(error) ? error.code : undefined
     if (code === 'EEXIST') {

@@ -41,6 +41,25 @@ describe('base/real/private-directory', () => {
     assert.deepEqual([modeOf('orders-0') & 7, modeOf('orders-0/0.log') & 7], [0, 0])
   })
 
+  it('creates a directory for a group only in a parent that the group shares', () => {
+    const umask = process.umask(0o002)
+    try {
+      for (const [parent, mode] of [
+        [0o755, 0o700],
+        [0o775, 0o700],
+        [0o1777, 0o700],
+        [0o770, 0o770],
+        [0o2775, 0o770],
+      ]) {
+        chmodSync(root, parent!)
+        new RealDisk().makeDirectory(join(root, `${parent}/data`))
+        assert.equal(modeOf(`${parent}/data`) & 0o777, mode, parent!.toString(8))
+      }
+    } finally {
+      process.umask(umask)
+    }
+  })
+
   it('closes an object store and its objects', async () => {
     await new DirectoryStore(root).put('a/b', Buffer.from('records'))
     const paths = ['', ...readdirSync(root, { recursive: true, encoding: 'utf8' })]

@@ -1,4 +1,5 @@
 /** Keeps the other users of a machine out of the directories that hold records. */
+import { statSync } from 'node:fs'
 import { chmod, lstat, readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 
@@ -8,6 +9,22 @@ export const DIRECTORY_MODE = 0o770
 
 const GROUP_WRITE = 0o020
 const STICKY = 0o1000
+const SET_GROUP_ID = 0o2000
+
+/**
+ * Returns the mode for a new directory in `parent`, which admits a group only if that group shares
+ * the parent. A user's own directory with mode 775 is not shared: it is what umask 002 produces.
+ */
+export function directoryModeIn(parent: string): number {
+  try {
+    const { mode, uid } = statSync(parent)
+    const isDeliberate = mode & SET_GROUP_ID || (mode & 0o007) === 0 || uid !== process.getuid?.()
+    if (mode & GROUP_WRITE && !(mode & STICKY) && isDeliberate) return DIRECTORY_MODE
+  } catch {
+    // The attempt to create the directory reports what is wrong with its parent.
+  }
+  return 0o700
+}
 
 /**
  * Closes a directory, and thereby everything below it, to other users. A group that may write to

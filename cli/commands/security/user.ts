@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs'
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import { realRandom } from '../../../base/real/random.ts'
+import { ANONYMOUS, RESERVED_NAME } from '../../../base/security/acls.ts'
 import { commandOf } from '../../../base/shell-command.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { deleteUser, listUsers, setPassword } from '../../../libraries/client/admin/users.ts'
@@ -29,15 +30,18 @@ export function addUserCommands(program: Command): void {
       '--password-stdin',
       'Read the password from the first line of standard input instead of generating one',
     )
-    .action((name: string, options: SharedOptions & { passwordStdin?: boolean }) =>
-      withCluster(options, (cluster, format) =>
+    .action((name: string, options: SharedOptions & { passwordStdin?: boolean }) => {
+      if (`User:${name}` === ANONYMOUS) throw new UserError(RESERVED_NAME, EXIT.usage)
+      return withCluster(options, (cluster, format) =>
         add(cluster, name, options.passwordStdin === true, format),
-      ),
-    )
+      )
+    })
   withSharedOptions(
     group
       .command('delete <name>')
-      .description('Delete the credentials of a user; its ACLs, roles and open connections remain'),
+      .description(
+        'Delete the credentials of a user and close its connections; its ACLs and roles remain',
+      ),
   )
     .option('--yes', 'Do not ask for confirmation')
     .action((name: string, options: SharedOptions & { yes?: boolean }) =>
@@ -46,7 +50,7 @@ export function addUserCommands(program: Command): void {
         if (warning !== undefined) printStatus(`warning: ${warning}`)
         await ask(`delete user ${name}?`, options.yes === true)
         await deleteUser(remoteRequests(cluster), name)
-        printStatus(`deleted user ${name}; existing connections stay open`)
+        printStatus(`deleted user ${name}; its connections are closed within seconds`)
         printStatus(
           `its ACLs and roles remain; to revoke them, run ` +
             `\`${commandOf('odradek acl delete', [], ['--user', name])}\``,
