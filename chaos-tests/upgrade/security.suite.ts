@@ -5,6 +5,7 @@ import { until } from '../../base/testing/until.ts'
 import { AUTHORIZER } from '../../kafka/config/security.ts'
 import { type Client, connect, json, string, topic } from '../../libraries/client/client.ts'
 import { certifiedLinks } from '../../proto/testing/certificates.ts'
+import { runCommand } from '../../tools/rig/command.ts'
 import { acceptsPlainPeer, complaintsAbout } from '../../tools/rig/nodes.ts'
 import { NumberedWriter } from '../../tools/rig/numbered-writer.ts'
 import { type Ports, type ServerProcess, sleep } from '../../tools/rig/processes.ts'
@@ -187,7 +188,7 @@ describe('chaos-tests/upgrade: security', function () {
     await using admin = await prepare(group)
     await using load = new Load(await connectAs(group, 'app'))
     const { nodes } = group
-    await expectStop(nodes[0]!, ['CONTROLLER:SSL', 'super.users=User:admin', 'http.tls='])
+    await expectStop(nodes[0]!, ['CONTROLLER:SSL', 'super.users=User:admin', 'http.tls=node'])
     const meanwhile = { 'ssl.links.optional': 'true', 'super.users': 'User:admin;User:app' }
     for (const [at, node] of nodes.entries()) {
       await load.restart(node, old, { ...linksOf(at + 1), ...SWITCHES, ...meanwhile })
@@ -217,6 +218,8 @@ describe('chaos-tests/upgrade: security', function () {
     change(voter, old, voters)
     change(broker, old, { ...voters, 'process.roles': 'broker' })
     await group.start()
+    const { output } = await runCommand(['doctor', fileOf(voter), '--timeout', '200'])
+    assert.match(output, /security +warn +skipped the check for other nodes/)
     await voter.stop()
     change(voter, undefined, {})
     await assert.rejects(voter.start(), /other nodes \(2\).*CONTROLLER:SSL/)

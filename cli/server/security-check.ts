@@ -2,9 +2,9 @@
 import type { Disk } from '../../base/disk.ts'
 import { nodeSecurity } from '../../kafka/config/node-security.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
-import { lockoutsOf } from '../../node/migrations/security-switches.ts'
+import { accessChangesOf } from '../../node/migrations/security-switches.ts'
 
 /** Returns the reasons why a node must not start. It changes nothing on the disk. */
 export function securityProblems(settings: Settings, disk: Disk): string[] {
-  return [...nodeSecurity(settings).violations, ...lockoutsOf(settings, disk)]
+  return [...nodeSecurity(settings).violations, ...accessChangesOf(settings, disk)]
 }

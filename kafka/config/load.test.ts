@@ -153,7 +153,11 @@ describe('kafka/config/load', () => {
     const cases: [text: string, message: RegExp][] = [
       ['listeners=PLAINTEXT:9092', /invalid listener 'PLAINTEXT:9092'/],
       ['listeners=PLAINTEXT://:70000', /invalid listener .*70000/],
-      ['listeners=A://:1', /add A:PLAINTEXT to listener.security.protocol.map/],
+      ['listeners=A://:1', /add A:PROTOCOL to listener.security.protocol.map, where/],
+      ...['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL'].map((name): [string, RegExp] => [
+        `listeners=${name}://:1\nlistener.security.protocol.map=CONTROLLER:SSL`,
+        new RegExp(`add ${name}:${name} to`),
+      ]),
       ['listeners=PLAINTEXT://:1,CONTROLLER://:1', /both use port 1/],
       ['listeners=PLAINTEXT://:1,PLAINTEXT://:2', /different name/],
       ['listeners=CONTROLLER://:1', /no client listener/],

@@ -137,7 +137,10 @@ function mergeSources(sources: SettingsSources, problems: Problems): Merged {
   for (const { name, value, place } of given) {
     if (isRemovedSwitch(name) && /^(true|false)$/i.test(value.trim())) {
       removed[name] = value.trim().toLowerCase() === 'true'
-      notes.push(`${place}: ${name} was removed, because the listeners decide; delete it.`)
+      notes.push(
+        `${place}: ${name} was removed, because the listeners decide; delete it only once you ` +
+          'will not roll back, because the previous release depends on it.',
+      )
       continue
     }
     // A file that is not text would have a problem on every line, so its first one is thrown.

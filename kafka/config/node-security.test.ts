@@ -93,6 +93,25 @@ describe('kafka/config/node-security', () => {
     }
   })
 
+  it('sends only an open cluster to the steps that keep an open listener', () => {
+    const adviceOf = (lines: Lines) => securityOf(lines).violations.join()
+    for (const lines of [
+      PASSWORDS,
+      { ...OPEN, ...ACLS },
+      { ...SECURING, ...ACLS },
+      { ...SECURE, 'ssl.links.optional': 'true' },
+    ]) {
+      assert.match(adviceOf(lines), /follow CHANGELOG.md#security-settings first/)
+      assert.doesNotMatch(adviceOf(lines), /securing-a-running/)
+    }
+    assert.match(adviceOf({ ...PASSWORDS, listeners: SECURING.listeners }), /securing-a-running/)
+  })
+
+  it('advises keeping a removed switch for a rollback', () => {
+    const { notes } = settingsOf({ ...CERTIFIED, ...SWITCHES }).origin
+    assert.match(String(notes), /http.login was removed.*only once you will not roll back/)
+  })
+
   it('reads a removed switch from the variables of Kafka images too', () => {
     const environment = { KAFKA_NODE_ID: '1', KAFKA_HTTP_LOGIN: 'true' }
     assert.equal(nodeSecurity(loadSettings({ environment })).violations.length, 1)

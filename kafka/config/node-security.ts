@@ -41,7 +41,9 @@ type Derived = Omit<NodeSecurity, 'violations'>
 
 const MAP = 'listener.security.protocol.map'
 const MONITORING = 'http.monitoring.address'
-const GUIDE = 'docs/operate/security.md#securing-a-running-cluster'
+/** These steps keep an open listener, so they would open a cluster that has none. */
+const OPEN_GUIDE = 'docs/operate/security.md#securing-a-running-cluster'
+export const UPGRADE_GUIDE = 'CHANGELOG.md#security-settings'
 const ALLOW_EVERYONE = 'allow.everyone.if.no.acl.found'
 
 /** Security depends only on static settings, which all copies of a Settings object share. */
@@ -224,7 +226,7 @@ export function expectNoLostPeers(settings: Settings, nodeIds: Iterable<number>)
   throw new UserError(
     `The cluster has other nodes (${others.join(', ')}), which this node admits only with ` +
       `certificates, because its clients are restricted. Add ${certifiedLinksLine(settings)}. ` +
-      `For a running cluster, follow ${GUIDE} first`,
+      `For a running cluster, follow ${UPGRADE_GUIDE} first`,
   )
 }
 
@@ -232,23 +234,25 @@ function peerViolations(settings: Settings, clients: Clients, derived: Derived):
   const { authorization, peers } = derived
   if (peers !== 'anyone' || !needsCertifiedPeers(clients, authorization)) return []
   const listener = settings.controllerListener!
-  if (!hasCertifiedLinks(settings)) {
-    return [
-      `Anyone who reaches listener ${listener.name} could join as a node and bypass ` +
-        'authentication and ACLs. Give each node a certificate (odradek certs node), and add ' +
-        `${certifiedLinksLine(settings)}. For a running cluster, follow ${GUIDE} first`,
-    ]
-  }
   // A dedicated controller cannot tell whether the brokers still have an open listener.
   const isOpenAnyway =
     settings.clientListeners.length === 0 ||
     (isAnonymousFree(authorization) &&
       clients.anonymous.some((one) => isRemote(one) || !isRemote(listener)))
+  if (!hasCertifiedLinks(settings)) {
+    const isOpen = isOpenAnyway && clients.anonymous.length > 0
+    const guide = isOpen ? OPEN_GUIDE : UPGRADE_GUIDE
+    return [
+      `Anyone who reaches listener ${listener.name} could join as a node and bypass ` +
+        'authentication and ACLs. Give each node a certificate (odradek certs node), and add ' +
+        `${certifiedLinksLine(settings)}. For a running cluster, follow ${guide} first`,
+    ]
+  }
   if (isOpenAnyway) return []
   return [
     'ssl.links.optional lets anyone join as a node, so it is allowed only while a client ' +
-      `listener gives everyone every permission too; see ${GUIDE}. Set ` +
-      `ssl.links.optional=false`,
+      'listener gives everyone every permission too. If every node already runs with a ' +
+      `certificate, set ssl.links.optional=false. Otherwise, follow ${UPGRADE_GUIDE} first`,
   ]
 }
 
@@ -278,7 +282,7 @@ function removedSwitchViolations(settings: Settings, derived: Derived): string[]
   if (login === true && !requiresLogin) {
     violations.push(
       'http.login was removed, and HTTP needs a login only if a client listener authenticates. ' +
-        `Add a SASL listener (${GUIDE}), or remove http.login to serve HTTP without a login`,
+        `Add a SASL listener (${OPEN_GUIDE}), or remove http.login to serve HTTP without a login`,
     )
   }
   if (login === false && requiresLogin) {

@@ -423,9 +423,11 @@ function checkProtocol(
 ): void {
   const protocol = protocols.get(name) ?? (controllers.has(name) ? 'PLAINTEXT' : undefined)
   if (protocol === undefined) {
+    const isProtocol = /^(SASL_)?(PLAINTEXT|SSL)$/.test(name)
+    const choices = ', where PROTOCOL is SASL_SSL, SSL, SASL_PLAINTEXT or PLAINTEXT'
     throw new UserError(
-      `listener ${name} has no security protocol; add ${name}:PLAINTEXT to ` +
-        'listener.security.protocol.map',
+      `listener ${name} has no security protocol; add ${name}:${isProtocol ? name : 'PROTOCOL'} ` +
+        `to listener.security.protocol.map${isProtocol ? '' : choices}`,
     )
   }
   if (controllers.has(name) && protocol.startsWith('SASL_')) {

@@ -21,6 +21,7 @@ import { Problems } from '../../../kafka/config/problems.ts'
 import type { Settings } from '../../../kafka/config/settings.ts'
 import { rejectForeignDirectories } from '../../../kafka/metadata/identity/foreign-directories.ts'
 import { ClientError } from '../../../libraries/client/errors.ts'
+import { isSecurityUpgrade } from '../../../node/migrations/security-switches.ts'
 import { Bucket } from '../../../storage/tier/bucket.ts'
 import { brokersOf } from '../../client/brokers.ts'
 import { httpUrlOf } from '../../client/http-address.ts'
@@ -226,6 +227,16 @@ function peerFindings(settings: Settings, brokers: readonly { brokerId: number }
   return [...problems.messages].map((says) => finding('security', 'fail', says))
 }
 
+/** Reports that `peerFindings` could not run, if it could stop this node's upgrade. */
+function skippedPeerFindings(settings: Settings): Finding[] {
+  const admitsNobody = settings.controllerListener && nodeSecurity(settings).peers === 'nobody'
+  if (!admitsNobody || !isSecurityUpgrade(settings, new RealDisk())) return []
+  const says =
+    'skipped the check for other nodes: without a certificate, this node starts only if it is ' +
+    'the only one in its cluster; run doctor with --command-config while the cluster is running'
+  return [finding('security', 'warn', says)]
+}
+
 function certificateFindings(settings: Settings): Finding[] {
   try {
     const { expiresAtMs } = certificatesOf(settings, (path) => readFileSync(path))
@@ -329,6 +340,9 @@ async function clusterFindings(
         ? `the listener at ${bootstrap} is secured; pass --command-config with a client's settings`
         : `cannot reach a broker at ${bootstrap}; ${advice} --bootstrap HOST:PORT`
     findings.push(finding('cluster', verdict, rejectedCertificate(error) ?? says))
+  }
+  if (settings !== undefined && reachedId === undefined) {
+    findings.push(...skippedPeerFindings(settings))
   }
   const isRequired = options.http !== undefined
   if (reachedId === undefined && !isRequired) return findings
