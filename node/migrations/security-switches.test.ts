@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { RealDisk } from '../../base/real/disk.ts'
+import { SimDisk } from '../../base/sim/disk.ts'
+import { SimRandom } from '../../base/sim/random.ts'
 import { loadSettings } from '../../kafka/config/load.ts'
 import { AUTHORIZER } from '../../kafka/config/security.ts'
 import { withChecksum } from '../../kafka/metadata/identity/meta-properties.ts'
@@ -22,20 +20,20 @@ const SWITCHES = { ...TLS, ...ACLS, 'http.login': 'true' }
 const ADMIN = { 'super.users': 'User:admin' }
 
 describe('node/migrations/security-switches', () => {
-  let directory: string
+  let disk: SimDisk
   const mark = (...lines: string[]) =>
-    writeFileSync(join(directory, 'last-run'), withChecksum([...lines, 'version=1']))
+    disk.replaceFile('/data/last-run', withChecksum([...lines, 'version=1']))
   const changesOf = (lines: Lines) => {
-    const flags = { 'node.id': '1', 'log.dirs': directory, ...lines }
-    return accessChangesOf(loadSettings({ flags }), new RealDisk()).join('\n')
+    const flags = { 'node.id': '1', 'log.dirs': '/data', ...lines }
+    return accessChangesOf(loadSettings({ flags }), disk).join('\n')
   }
   const RUN = ['broker.epoch=1', 'directories=a', 'generation=0', 'incarnations=a']
 
-  beforeEach(() => {
-    directory = mkdtempSync(join(tmpdir(), 'odradek-switches-'))
-    mark(...RUN)
+  beforeEach(async () => {
+    disk = new SimDisk({ random: new SimRandom(1) })
+    disk.makeDirectory('/data')
+    await mark(...RUN)
   })
-  afterEach(() => rmSync(directory, { recursive: true }))
 
   it('accepts files that mean the same as before, and those written for the rules', () => {
     for (const lines of [
@@ -49,15 +47,15 @@ describe('node/migrations/security-switches', () => {
     }
   })
 
-  it('does not promote first users whom ACLs restricted, even without a mark', () => {
+  it('does not promote first users whom ACLs restricted, even without a mark', async () => {
     const expected = /restrict User:admin, User:app. Add super.users=User:NAME/
     assert.match(changesOf(SWITCHES), expected)
     assert.match(changesOf({ ...SWITCHES, 'super.users': '' }), expected)
-    rmSync(join(directory, 'last-run'))
+    await disk.remove('/data/last-run')
     assert.match(changesOf(SWITCHES), expected)
   })
 
-  it('stops the first start until the line that it names is added', () => {
+  it('stops the first start until the line that it names is added', async () => {
     const cases: readonly [Lines, string, string][] = [
       [{ ...TLS, ...ACLS, ...ADMIN }, 'http.login', 'true'],
       [{ ...OPEN, ...ACLS, 'allow.everyone.if.no.acl.found': 'true' }, 'http.login', 'false'],
@@ -70,7 +68,7 @@ describe('node/migrations/security-switches', () => {
       assert.ok(changesOf(lines).includes(`${name}=${value}`), JSON.stringify(lines))
       assert.equal(changesOf({ ...lines, [name]: value }), '')
     }
-    mark(...RUN, 'security=1')
+    await mark(...RUN, 'security=1')
     for (const [lines] of cases) assert.equal(changesOf(lines), '')
   })
 })
