@@ -152,6 +152,7 @@ async function isTaken(port: number): Promise<boolean> {
 export function ownSettings(plans: readonly DevPlan[]): ReadonlySet<string> {
   const chosen = new Set([...Object.keys(chosenFor(plans[0]!, plans)), 'log.dir'])
   chosen.delete('sasl.enabled.mechanisms')
+  chosen.delete('http.tls')
   return chosen
 }
 

@@ -15,6 +15,7 @@ import { gunzipSync } from 'node:zlib'
 import { type Admin, Kafka, logLevel } from 'kafkajs'
 import { PROGRAM } from '../../base/testing/program.ts'
 import { until } from '../../base/testing/until.ts'
+import { withChecksum } from '../../kafka/metadata/identity/meta-properties.ts'
 import { freeDevPort } from './testing/free-port.ts'
 
 /** The config resource type of a broker. */
@@ -211,6 +212,10 @@ describe('cli/dev --secure', () => {
       )
     }
     await stop()
+    // The previous release wrote no `security` line, and its data needs no further setting.
+    const mark = join(data, '1', 'last-run')
+    const lines = readFileSync(mark, 'utf8').trim().split('\n')
+    writeFileSync(mark, withChecksum(lines.filter((line) => !/^(#|security=)/.test(line))))
     const again = await start('--secure')
     assert.equal(/new Kafka\(.*\)/.exec(again)![0], /new Kafka\(.*\)/.exec(output)![0])
     assert.deepEqual(await topicsBy(again), ['greetings'])
