@@ -7,7 +7,7 @@
 import { messageOf } from '../../../base/errors.ts'
 import { ProcessingError } from '../errors.ts'
 import type { BatchReader, ConsumedRecord } from '../fetched-batches.ts'
-import { type Codec, copyOf, decodeStrictlyAt, NotReadyError } from '../topics/codec.ts'
+import { type Codec, copyOf, decodeCopyAt, NotReadyError } from '../topics/codec.ts'
 import type { Topic } from '../topics/topic.ts'
 import type { ConsumerRecord } from '../types.ts'
 
@@ -103,7 +103,7 @@ function field(
   if (codec === undefined || length === -1) return null
   try {
     if (codec.decodeWithHeaders === undefined)
-      return decodeStrictlyAt(codec, bytes, start, start + length)
+      return decodeCopyAt(codec, bytes, start, start + length)
     return codec.decodeWithHeaders(copyOf(bytes, start, start + length), at.headers)
   } catch (cause) {
     if (cause instanceof NotReadyError) throw cause

@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict'
+import fc from 'fast-check'
 import * as v from 'valibot'
-import { decodeAt, decodeText, encodeText, json, storedCodecOf } from './codec.ts'
+import { decodeAt, decodeText, encodeText, json, keptValueOf, storedCodecOf } from './codec.ts'
+import { topic } from './topic.ts'
 
 describe('libraries/client/topics/codec', () => {
   it('stores the same JSON bytes on the fast path and on the Buffer path', () => {
     const codec = json<unknown>()
-    const values = [-0, 1e21, 0.1, Number.NaN, '7', 'é', '😀', '\ud800', { a: 'ü'.repeat(40) }]
+    const values = [-0, 1e21, 0.1, '7', 'é', '😀', '\ud800', { a: 'ü'.repeat(40) }]
     for (const value of values) {
       const text = encodeText(codec, value)
       assert.equal(text, Buffer.from(JSON.stringify(value)).toString('latin1'))
@@ -27,6 +29,99 @@ describe('libraries/client/topics/codec', () => {
     }
   })
 
+  const LONG = 2n ** 53n
+  const long = fc.bigInt(LONG, 2n ** 70n).chain((one) => fc.constantFrom(one, -one, one * 1000n))
+  const text = fc.oneof(
+    fc.string({ unit: 'binary' }),
+    long.map((one) => `: ${one}E-0,`),
+  )
+  const treeOf = (...leaves: fc.Arbitrary<unknown>[]) =>
+    fc.letrec((tie) => ({
+      tree: fc.oneof(
+        { maxDepth: 3 },
+        fc.oneof(text, long, long.map(Number), fc.maxSafeInteger(), fc.constant(null), ...leaves),
+        fc.array(tie('tree'), { maxLength: 4 }),
+        fc.dictionary(text, tie('tree'), { maxKeys: 4, noNullPrototype: true }),
+      ),
+    })).tree
+  const double = fc.double().filter((one) => !Object.is(one, -0))
+  const CODECS = [json<unknown>(), json(v.unknown())]
+
+  function checkRoundTrips(codecs: typeof CODECS, values: fc.Arbitrary<unknown>): void {
+    const property = fc.property(values, fc.constantFrom(...codecs), (value, codec) => {
+      const bytes = Buffer.from(codec.encode(value))
+      assert.deepEqual(codec.decode(bytes), value)
+      assert.deepEqual(decodeAt(codec, bytes, 0, bytes.length), value)
+      assert.deepEqual(decodeText(codec, encodeText(codec, value)), value)
+    })
+    fc.assert(property, { numRuns: 300 })
+  }
+
+  it('returns the numbers and the large bigints that a program has written', () => {
+    checkRoundTrips(CODECS, treeOf(double.filter(Number.isFinite)))
+  })
+
+  it('returns every number and bigint from a store', () => {
+    const kept = CODECS.map((value) => keptValueOf({ name: 't', value }))
+    checkRoundTrips([...kept, ...CODECS.map(storedCodecOf)], treeOf(double, fc.bigInt(-9n, 9n)))
+  })
+
+  it('reads a 64-bit integer at any position, and writes the same digits', () => {
+    const kept = keptValueOf({ name: 't', value: json<unknown>() })
+    for (const id of [LONG, LONG + 1n, -LONG - 1n, 10n ** 18n, 2n ** 64n - 1n]) {
+      for (let length = 0; length < 20; length++) {
+        const pad = '7'.repeat(length)
+        for (const codec of [...CODECS, kept]) {
+          assert.equal(codec.decode(Buffer.from(`${' '.repeat(length)}${id}`)), id)
+          assert.deepEqual(codec.decode(Buffer.from(`{"${pad}":\n${id}}`)), { [pad]: id })
+        }
+        assert.equal(`${json().encode([pad, id])}`, `["${pad}",${id}]`)
+      }
+    }
+    const others = '[9007199254740991,0.30000000000000004,12345678901234567.5,12345678901234567e2]'
+    assert.deepEqual(json().decode(Buffer.from(others)), JSON.parse(others))
+  })
+
+  it('stores a large number, and writes it in a key, as JSON.stringify does', () => {
+    const value = { sum: 2 ** 60, round: 1e18 }
+    const bytes = Buffer.from(JSON.stringify(value))
+    for (const codec of CODECS) {
+      assert.deepEqual(storedCodecOf(codec).decode(bytes), value)
+      assert.deepEqual(topic('t', { key: codec, value: codec }).key!.encode(value), bytes)
+    }
+  })
+
+  it('rejects what JSON would replace, and names the property', () => {
+    const lost = [new Set([1]), new Map(), new Error('e'), new Int8Array(1), new Date(Number.NaN)]
+    for (const codec of CODECS) {
+      for (const one of [...lost, Number.NaN, Infinity])
+        assert.throws(() => codec.encode({ a: [0, one] }), /in a\.1 /)
+      for (const one of lost)
+        assert.throws(() => encodeText(storedCodecOf(codec), { a: one }), /in a /)
+      const loop: unknown[] = []
+      loop.push(loop, loop)
+      assert.throws(() => codec.encode(loop), /circular/)
+    }
+  })
+
+  it('writes classes, toJSON and absent properties as JSON.stringify does', () => {
+    class Point {
+      x = 1
+    }
+    const rest = [new Point(), new Date(0), Buffer.of(1), { toJSON: () => 1, no: new Set() }]
+    const value = { rest, gap: [undefined], absent: undefined, run() {}, bare: Object.create(null) }
+    assert.equal(`${json().encode(value)}`, JSON.stringify(value))
+  })
+
+  it('rejects invalid UTF-8, but not a replacement character', () => {
+    const bytes = Buffer.from('"caf\xe9"', 'latin1')
+    for (const codec of CODECS) {
+      assert.throws(() => codec.decode(bytes))
+      assert.throws(() => decodeAt(codec, bytes, 0, bytes.length))
+      assert.equal(codec.decode(Buffer.from('"\ufffd"')), '\ufffd')
+    }
+  })
+
   const Order = v.object({ user: v.string(), items: v.optional(v.array(v.number()), []) })
 
   it('decodes to the output of a Standard Schema', () => {
@@ -41,7 +136,6 @@ describe('libraries/client/topics/codec', () => {
     assert.throws(() => decodeAt(codec, Buffer.from(text), 0, text.length), /items\.1/)
     assert.throws(() => decodeText(codec, text), /items\.1/)
     assert.throws(() => encodeText(codec, JSON.parse(text)), /items\.1/)
-    // NaN is a number until it is written as JSON.
     assert.throws(() => codec.encode({ user: 'a', items: [Number.NaN] }), /items\.0/)
   })
 

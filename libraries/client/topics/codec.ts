@@ -2,7 +2,16 @@
 
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import { UserError } from '../../../base/errors.ts'
-import { exactJsonOf, parseExactJson } from './exact-json.ts'
+import {
+  type JsonForm,
+  KEPT,
+  KEY,
+  parseExactJson,
+  printExactJson,
+  STORED,
+  sortedJson,
+  VALUE,
+} from './exact-json.ts'
 import { type StandardSchema, validatorOf } from './standard-schema.ts'
 
 /** Serializes and deserializes keys or values, like a Kafka Streams Serde. */
@@ -70,7 +79,7 @@ export async function whenReady<T>(
 /** T after a JSON round trip, with `never` in place of the parts that JSON does not preserve. */
 export type Jsonable<T> = unknown extends T
   ? T
-  : T extends string | number | boolean | null
+  : T extends string | number | bigint | boolean | null
     ? T
     : T extends NotInJson
       ? never
@@ -78,7 +87,6 @@ export type Jsonable<T> = unknown extends T
 
 type NotInJson =
   | undefined
-  | bigint
   | symbol
   | ((...args: never) => unknown)
   | Date
@@ -90,7 +98,7 @@ type NotInJson =
 /** Requires an impossible argument if T is not JSON-safe. Its type is the compiler's message. */
 type OnlyJson<T> = [T] extends [Jsonable<T>]
   ? []
-  : [error: 'JSON cannot represent this type (such as a Date, Map or bigint); use a custom codec']
+  : [error: 'JSON cannot represent this type (such as a Date, Map or Set); use a custom codec']
 
 /** Makes the codec argument mandatory if JSON does not preserve all of T. */
 export type NeedsCodec<T> = [T] extends [Jsonable<T>] ? [codec?: Codec<T>] : [codec: Codec<T>]
@@ -101,28 +109,23 @@ export type NeedsCodec<T> = [T] extends [Jsonable<T>] ? [codec?: Codec<T>] : [co
  */
 export function decodeAt<T>(codec: Codec<T>, bytes: Buffer, start: number, end: number): T {
   const decode: unknown = codec.decode
-  if (decode === decodeJson) return JSON.parse(bytes.toString('utf8', start, end)) as T
-  if (decode === decodeStored) return parseExactJson(bytes.toString('utf8', start, end)) as T
-  if (decode === decodeString) {
-    const text = bytes.toString('utf8', start, end)
-    // U+FFFD may mean invalid UTF-8, so leave that case to the strict decoder.
-    if (!text.includes('\ufffd')) return text as T
+  const form = readFormOf(decode)
+  if (form !== undefined || decode === decodeString) {
+    // Without a name, Node.js does not have to look the encoding up.
+    const text = bytes.toString(undefined, start, end)
+    // U+FFFD may mean invalid UTF-8, so leave that case to the codec.
+    if (!text.includes('\ufffd')) return (form ? parseExactJson(text, form) : text) as T
   }
   return codec.decode(bytes.subarray(start, end))
 }
 
-/**
- * Like `decodeAt`, but also throws for JSON that is not valid UTF-8. Streams and queues accept such
- * records with replacement characters, and their programs may depend on that. The result shares no
- * memory with `bytes`.
- */
-export function decodeStrictlyAt<T>(codec: Codec<T>, bytes: Buffer, start: number, end: number): T {
-  if (codec.decode === decodeString) return decodeAt(codec, bytes, start, end)
-  const validate = codec.decode === decodeJson ? undefined : validators.get(codec)
-  if (codec.decode !== decodeJson && validate === undefined)
-    return codec.decode(copyOf(bytes, start, end))
-  const value: unknown = JSON.parse(decodeAt(string, bytes, start, end))
-  return (validate === undefined ? value : validate(value)) as T
+/** Like `decodeAt`, but the result shares no memory with `bytes`. */
+export function decodeCopyAt<T>(codec: Codec<T>, bytes: Buffer, start: number, end: number): T {
+  if (codec.decode === decodeString || codec.decode === decodeJson)
+    return decodeAt(codec, bytes, start, end)
+  return codec.decode(
+    validators.has(codec) ? bytes.subarray(start, end) : copyOf(bytes, start, end),
+  )
 }
 
 /** Up to this size, a loop is faster than a call of `Buffer.copy`. */
@@ -144,34 +147,44 @@ export function bytesOfView(view: ArrayBufferView): Uint8Array {
 
 /** Encodes a value in the stores' format, one character per byte. ASCII JSON needs no Buffer. */
 export function encodeText<T>(codec: Codec<T>, value: T): string {
-  const isStored = codec.encode === encodeStored
-  if (!isStored && codec.encode !== encodeJson) return textOf(codec.encode(value))
-  const text = isStored ? storedJsonOf(value) : jsonOf(value)
+  const form = writtenFormOf(codec.encode)
+  if (form === undefined) return textOf(codec.encode(value))
+  const text = printExactJson(value, form)
   return NOT_ASCII.test(text) ? textOf(Buffer.from(text)) : text
 }
 
 /** The inverse of `encodeText`. Throws like `decode`. */
 export function decodeText<T>(codec: Codec<T>, text: string): T {
-  if (codec.decode === decodeJson && !NOT_ASCII.test(text)) return JSON.parse(text) as T
-  if (codec.decode === decodeStored && !NOT_ASCII.test(text)) return parseExactJson(text) as T
+  const form = readFormOf(codec.decode)
+  if (form !== undefined && !NOT_ASCII.test(text)) return parseExactJson(text, form) as T
   return codec.decode(bytesOf(text))
 }
 
-function jsonOf(value: unknown): string {
-  // Fast path for counts and sums: String() gives the same text as JSON.stringify().
-  if (Number.isFinite(value)) return String(value)
-  const text: string | undefined = JSON.stringify(value)
-  if (text === undefined) throw new TypeError(`cannot encode ${String(value)} as JSON`)
-  return text
+const NOT_ASCII = /[\u0080-\uffff]/
+const decodeString = (bytes: Buffer): string => UTF8.decode(bytes)
+const encodeJson = (value: unknown): Buffer => Buffer.from(printExactJson(value, VALUE))
+const encodeKey = (value: unknown): Buffer => Buffer.from(printExactJson(value, KEY))
+const encodeKept = (value: unknown): Buffer => Buffer.from(printExactJson(value, KEPT))
+const encodeStored = (value: unknown): Buffer => Buffer.from(printExactJson(value, STORED))
+// A row that a store has accepted stays readable, whatever its bytes are.
+const decodeKept = (bytes: Buffer): unknown => parseExactJson(bytes.toString(), KEPT)
+const decodeStored = (bytes: Buffer): unknown => parseExactJson(bytes.toString(), STORED)
+
+function decodeJson(bytes: Buffer): unknown {
+  const text = bytes.toString()
+  return parseExactJson(text.includes('\ufffd') ? decodeString(bytes) : text, VALUE)
 }
 
-const NOT_ASCII = /[\u0080-\uffff]/
-const encodeJson = (value: unknown): Buffer => Buffer.from(jsonOf(value))
-const decodeString = (bytes: Buffer): string => UTF8.decode(bytes)
-const decodeJson = (bytes: Buffer): unknown => JSON.parse(bytes.toString())
-const storedJsonOf = (value: unknown): string => exactJsonOf(value, jsonOf(value))
-const encodeStored = (value: unknown): Buffer => Buffer.from(storedJsonOf(value))
-const decodeStored = (bytes: Buffer): unknown => parseExactJson(bytes.toString())
+function readFormOf(decode: unknown): JsonForm | undefined {
+  if (decode === decodeJson) return VALUE
+  return decode === decodeStored ? STORED : decode === decodeKept ? KEPT : undefined
+}
+
+function writtenFormOf(encode: unknown): JsonForm | undefined {
+  if (encode === encodeStored) return STORED
+  if (encode === encodeKept) return KEPT
+  return encode === encodeJson ? VALUE : encode === encodeKey ? KEY : undefined
+}
 
 /** The codec for UTF-8 strings. */
 export const string: Codec<string> = {
@@ -193,7 +206,10 @@ export const bytes: Codec<Buffer> = {
 /** Throws on invalid UTF-8, where `toString` would insert a replacement character. */
 const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-/** Returns a JSON codec. Decoded values are assumed to be of type T and are not validated. */
+/**
+ * Returns a JSON codec. Decoded values are assumed to be of type T and are not validated. An
+ * integer beyond 2^53 is a bigint.
+ */
 export function json<T>(..._: OnlyJson<T>): Codec<T>
 /**
  * Returns a JSON codec that validates with a Standard Schema, such as one of zod, valibot or
@@ -205,44 +221,52 @@ export function json<T>(...[schema]: readonly unknown[]): Codec<T> {
     return { name: 'json', encode: encodeJson, decode: decodeJson as (bytes: Buffer) => T }
   }
   const validate = validatorOf<T>(schema)
-  const codec: Codec<T> = {
-    name: 'json',
-    encode: (value) => {
-      const text = jsonOf(value)
-      validate(JSON.parse(text))
-      return Buffer.from(text)
-    },
-    decode: (bytes) => validate(decodeJson(bytes)),
-  }
+  const decode = (bytes: Buffer) => validate(decodeJson(bytes))
+  const codec: Codec<T> = { name: 'json', encode: checkedEncoder(VALUE, validate), decode }
   validators.set(codec, validate)
   return codec
 }
 
 const validators = new WeakMap<object, (value: unknown) => unknown>()
 
-/** The codec of JSON in stores and repartition topics, which preserves Infinity and NaN. */
+function checkedEncoder(form: JsonForm, validate: (value: unknown) => unknown) {
+  return (value: unknown): Buffer => {
+    const text = printExactJson(value, form)
+    validate(parseExactJson(text, form))
+    return Buffer.from(text)
+  }
+}
+
+/** The codec of computed JSON in stores and repartition topics. It keeps every number's type. */
 export const storedJson: Codec<unknown> = {
   name: 'json',
   encode: encodeStored,
   decode: decodeStored,
 }
 
+/** Like `storedJson`, but it reads the bytes of a topic as `json()` does. */
+export const keptJson: Codec<unknown> = { name: 'json', encode: encodeKept, decode: decodeKept }
+
 /** Whether a codec is JSON without a schema, so that decoding changes no value. */
-export const isPlainJson = ({ decode }: Codec<unknown>): boolean =>
-  decode === decodeJson || decode === decodeStored
+export const isPlainJson = ({ decode }: Codec<unknown>): boolean => readFormOf(decode) !== undefined
+
+const isBareJson = ({ encode, decode }: Codec<unknown>): boolean =>
+  (encode === encodeJson || encode === encodeKey) && decode === decodeJson
+
+/** Returns the variant of a codec for keys. */
+export function keyCodecOf<T>(codec: Codec<T>): Codec<T> {
+  if (codec.encode === encodeJson) return { ...codec, encode: encodeKey }
+  const validate = validators.get(codec)
+  return validate === undefined ? codec : { ...codec, encode: checkedEncoder(KEY, validate) }
+}
 
 /** Returns the variant of a codec for the values in stores and repartition topics. */
 export function storedCodecOf<T>(codec: Codec<T>): Codec<T> {
-  if (codec.encode === encodeJson && codec.decode === decodeJson) return storedJson as Codec<T>
+  if (isBareJson(codec)) return storedJson as Codec<T>
   const validate = validators.get(codec)
   if (validate === undefined) return codec
   const decode = (bytes: Buffer) => validate(decodeStored(bytes)) as T
-  const encode = (value: T) => {
-    const bytes = encodeStored(value)
-    decode(bytes)
-    return bytes
-  }
-  return { ...codec, encode, decode }
+  return { ...codec, encode: checkedEncoder(STORED, validate), decode }
 }
 
 /**
@@ -250,27 +274,21 @@ export function storedCodecOf<T>(codec: Codec<T>): Codec<T> {
  * them back applies a schema again, so `encode` throws UserError if that would change a value.
  */
 export function keptValueOf<T>(topic: { name: string; value: Codec<T> }): Codec<T> {
+  if (isBareJson(topic.value)) return keptJson as Codec<T>
   const validate = validators.get(topic.value)
-  const kept = storedCodecOf(topic.value)
-  if (validate === undefined) return kept
+  if (validate === undefined) return topic.value
   return {
-    ...kept,
+    name: 'json',
+    decode: (bytes) => validate(decodeKept(bytes)) as T,
     encode: (value) => {
-      const text = storedJsonOf(value)
-      const again = validate(parseExactJson(text))
-      const isSame = storedJsonOf(again) === text || sortedJsonOf(again) === sortedJsonOf(value)
-      if (isSame) return Buffer.from(text)
+      const text = printExactJson(value, KEPT)
+      const again = printExactJson(validate(parseExactJson(text, KEPT)), KEPT)
+      if (again === text || sortedJson(again, KEPT) === sortedJson(text, KEPT))
+        return Buffer.from(text)
       throw new UserError(
         `the schema of ${topic.name} changes a value that it has already returned, so the value ` +
           'cannot be stored or repartitioned; transform it with map instead of in the schema',
       )
     },
   }
-}
-
-function sortedJsonOf(value: unknown): string {
-  return JSON.stringify(value, (_, one: unknown) => {
-    if (typeof one !== 'object' || one === null || Array.isArray(one)) return one
-    return Object.fromEntries(Object.entries(one).sort(([a], [b]) => (a < b ? -1 : 1)))
-  })
 }

@@ -1,7 +1,7 @@
 /** A topic name together with the codecs for its keys and values. */
 import { UserError } from '../../../base/errors.ts'
 import { checkOptionNames } from '../../../base/option-names.ts'
-import type { Codec } from './codec.ts'
+import { type Codec, keyCodecOf } from './codec.ts'
 
 export interface Topic<K, V> {
   readonly name: string
@@ -38,7 +38,7 @@ export function topic<K, V>(
     if (field === 'key' && codec === undefined) continue
     throw new UserError(`the ${field} of topic ${name} must be a codec, such as string or json()`)
   }
-  return { name, key: codecs.key, value: codecs.value }
+  return { name, key: codecs.key && keyCodecOf(codecs.key), value: codecs.value }
 }
 
 /** Throws UserError unless the value is a topic. `what` names the function that received it. */

@@ -1,7 +1,7 @@
 /** Stateless operators. */
 
 import { UserError } from '../../../base/errors.ts'
-import { type Codec, encodeText, storedCodecOf } from '../../client/topics/codec.ts'
+import { type Codec, encodeText, keptValueOf } from '../../client/topics/codec.ts'
 import type { Topic } from '../../client/topics/topic.ts'
 import type { Edge, Forward, Node, RecordInfo, Source, TaskContext } from '../graph/graph.ts'
 import { synchronous } from '../record-error.ts'
@@ -31,12 +31,12 @@ export function source(from: Source): Node {
 export type RecordFunction<R> = (value: unknown, key: unknown, record: RecordInfo) => R
 
 /** Returns the same text for values that are equal as JSON, in any order of properties. */
-export function textOfIdentity(identity: unknown, name: string): string {
+export function textOfIdentity(identity: unknown, name: string, isRounded = false): string {
   const json = JSON.stringify(synchronous(identity, name) ?? null, (_, one) => {
     if (one instanceof Map || one instanceof Set) {
       throw new UserError(`${name} compares values as JSON, which a Map or a Set does not have`)
     }
-    if (typeof one === 'bigint') return `${one}n`
+    if (typeof one === 'bigint') return isRounded ? Number(one) : `${one}n`
     // JSON would write NaN and both infinities as null.
     if (typeof one === 'number' && !Number.isFinite(one)) return `\0${one}`
     if (typeof one !== 'object' || one === null || Array.isArray(one)) return one
@@ -56,7 +56,9 @@ export function probeOf(
   const resultOf: Probe['resultOf'] = (value, key) => {
     const result = synchronous(compute(value, key), name) ?? undefined
     if (result === undefined) return undefined
-    return isStructured ? textOfIdentity(result, name) : encodeText(codec, result)
+    // A JSON value can have been sampled with a number in place of a bigint.
+    const isRounded = codec.framing === undefined
+    return isStructured ? textOfIdentity(result, name, isRounded) : encodeText(codec, result)
   }
   return { name, isKey, resultOf }
 }
@@ -128,7 +130,7 @@ export function sink(
   const { name: topic, key: keyCodec, value: valueCodec } = to
   // A value that comes straight from a topic is repartitioned without encoding it again.
   const { source: from, store } = input.node
-  const fromCodec = from && storedCodecOf(from.topic.value)
+  const fromCodec = from && keptValueOf(from.topic)
   const isVerbatim = isOwn && !store && fromCodec === valueCodec && !valueCodec.framing
   const node: Node = {
     kind: isOwn ? 'keyBy' : 'to',

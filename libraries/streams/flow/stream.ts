@@ -8,7 +8,9 @@ import { type Duration, durationMs } from '../../client/options/duration.ts'
 import {
   type Codec,
   type Jsonable,
+  keptJson,
   keptValueOf,
+  keyCodecOf,
   type NeedsCodec,
   storedCodecOf,
   storedJson,
@@ -605,7 +607,8 @@ export class Flow {
       },
       // Merging a stream with itself does not duplicate records, as in Kafka Streams.
       merge: (other: AnyStream) => same(merge([...new Set([from, edgeOf(other)])])),
-      keyBy: (name: string, keyOf: Change, newKey: AnyCodec, given = value ?? storedJson) => {
+      keyBy: (name: string, keyOf: Change, keys: AnyCodec, given = value ?? storedJson) => {
+        const newKey = keyCodecOf(keys)
         const codec = storedCodecOf(given)
         const topic = { name: `${this.#app}-${name}-repartition`, key: newKey, value: codec }
         this.#claim(name)
@@ -735,9 +738,11 @@ export class Flow {
     make: (name: string, fold: SessionFold, codec: AnyCodec, meaning?: Detail) => T,
     value?: AnyCodec,
   ) {
+    // A sum is computed, so it never has the bytes of a topic.
+    const sumCodec = value === undefined || value === keptJson ? storedJson : value
     return {
       count: (name: string) => make(name, COUNT, storedJson, { detail: 'of counts' }),
-      reduce: (name: string, add: Join, codec = value ?? storedJson) => {
+      reduce: (name: string, add: Join, codec = sumCodec) => {
         const join: Join = (a, b, key) => (a === undefined ? b : add(a, b, key))
         const fold = { init: () => undefined, add: join, merge: join }
         return make(name, this.#guarded(name, fold, codec), codec)

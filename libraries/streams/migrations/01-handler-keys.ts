@@ -33,7 +33,7 @@ async function moveKeys(migration: Migration, stores: readonly Store[]) {
   for (const store of stores) all.push(await migration.open(sourceOf(store)))
   let duplicate: string | undefined
   for (const [at, store] of stores.entries()) {
-    for await (const { stored, own } of spellingsIn(migration, store, all[at]!)) {
+    for await (const { stored, own } of spellingsIn(store, all[at]!)) {
       if (all.some((rows) => isTaken(rows, stored, own))) duplicate ??= stored
       else for (const rows of all) migration.move(rows, stored, own)
       await migration.commitIfFull()

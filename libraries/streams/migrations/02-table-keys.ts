@@ -34,7 +34,7 @@ async function moveRows(migration: Migration, table: Store): Promise<string | un
   const rows = await migration.open({ name: table.name, changelog })
   let inTopic: CommittedStore | undefined
   let left: string | undefined
-  for await (const { stored, own } of spellingsIn(migration, table, rows)) {
+  for await (const { stored, own } of spellingsIn(table, rows)) {
     inTopic ??= await migration.readTopic(table)
     const isLatest = inTopic.get(own)?.value === rows.get(stored)!.value
     if (isLatest && !isTaken(rows, stored, own)) migration.move(rows, stored, own)

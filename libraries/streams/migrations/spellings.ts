@@ -2,20 +2,16 @@
 import { isPlainJson } from '../../client/topics/codec.ts'
 import { spellingsIn as allSpellingsIn } from '../stores/spellings.ts'
 import type { Store } from '../stores/store.ts'
-import type { Migration, OpenStore } from './step.ts'
+import type { OpenStore } from './step.ts'
 
 /** Any other codec can change a key itself, so a stored key does not show how it was written. */
 export const canBeMoved = ({ key }: Store): boolean => isPlainJson(key)
 
 /** Yields each key that is not in the store's own encoding, together with that encoding. */
 export async function* spellingsIn(
-  { position }: Migration,
   store: Store,
   rows: OpenStore,
 ): AsyncGenerator<{ readonly stored: string; readonly own: string }> {
-  // Releases 0.3.0 to 0.7.0 have noted the large stores in which they found no spelling.
-  const { withOwnKeys = [] } = position as { readonly withOwnKeys?: readonly string[] }
-  if (withOwnKeys.includes(store.name)) return
   for await (const { id: own, stored } of allSpellingsIn(store, rows.committed)) {
     if (rows.get(stored) !== undefined) yield { stored, own }
   }

@@ -7,8 +7,8 @@
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import type { RecordHeader } from '../../../base/wire/batch/records.ts'
 import type { ConsumedRecord } from '../../client/fetched-batches.ts'
-import type { Log } from '../../client/observe/log.ts'
-import { bytes, type Codec, NotReadyError, storedJson, string } from '../../client/topics/codec.ts'
+import { bytes, type Codec, isPlainJson, NotReadyError, string } from '../../client/topics/codec.ts'
+import { KEY, sortedJson } from '../../client/topics/exact-json.ts'
 import type { StoreSource } from '../state/committed-store.ts'
 import { hasSchemas, type SchemaWaiter } from './schema-codecs.ts'
 import type { Store } from './store.ts'
@@ -16,12 +16,9 @@ import { sourceOf } from './store-form.ts'
 
 type AnyCodec = Codec<unknown>
 type Headers = readonly RecordHeader[]
-type RecordPlace = Pick<ConsumedRecord, 'topic' | 'partition' | 'offset'>
 
 /** Whether each value of a codec has only one encoding. */
 export const isExact = (codec: AnyCodec): boolean => codec === string || codec === bytes
-
-const LONG_INTEGERS = /(?<![.\d])\d{16,}/g
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null
 
@@ -40,38 +37,12 @@ export function ownKeyOf(codec: AnyCodec, key: Buffer, headers: Headers): Buffer
   }
 }
 
-/** Whether decoding has rounded a 64-bit integer in a JSON key, so that other keys can equal it. */
-export function isRounded(codec: AnyCodec, written: Buffer, own: Buffer): boolean {
-  const integers = codec.name === 'json' ? `${written}`.match(LONG_INTEGERS) : null
-  return integers?.some((digits) => !own.includes(digits)) === true
-}
-
-export function logRounded(log: Log, { topic, partition, offset }: RecordPlace): void {
-  log(
-    `the key at ${topic}-${partition} offset ${offset} has an integer that decoding rounds, so ` +
-      'it can share its row or state with other keys; read the topic with the key codec string',
-    { event: 'streams.key_rounded', topic, partition, offset },
-  )
-}
-
-/** Like `ownKeyOf`, for a handler, which receives the bytes and so can keep rounded keys apart. */
-export function handlerKeyOf(codec: AnyCodec, key: Buffer, headers: Headers): Buffer {
-  const own = ownKeyOf(codec, key, headers)
-  return isRounded(codec, key, own) ? key : own
-}
-
 /** Returns a variant of a JSON codec that writes properties in the order of their names. */
 export function withSortedProperties(codec: AnyCodec): AnyCodec {
   if (codec.name !== 'json') return codec
-  const sorted = (_: string, value: unknown) => {
-    if (!isObject(value) || Array.isArray(value)) return value
-    return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
-  }
   const encode = (key: unknown) => {
     const own = codec.encode(key)
-    return isObject(key)
-      ? Buffer.from(JSON.stringify(JSON.parse(`${Buffer.from(own)}`), sorted))
-      : own
+    return isObject(key) ? Buffer.from(sortedJson(`${Buffer.from(own)}`, KEY)) : own
   }
   return { ...codec, encode }
 }
@@ -89,7 +60,7 @@ export const isRowCodec = (codec: AnyCodec): codec is RowCodec => 'remember' in 
  * topic that passes a row on unchanged uses the table's codec, and therefore keeps it whole.
  */
 export function rowCodecOf(codec: AnyCodec): AnyCodec | RowCodec {
-  if (isExact(codec) || codec === storedJson) return codec
+  if (isExact(codec) || isPlainJson(codec)) return codec
   const texts = new WeakMap<object, string>()
   const remember: RowCodec['remember'] = (row, value, headers) => {
     if (isObject(row)) texts.set(row, textOf(withFrame(codec, value, headers)))
@@ -119,13 +90,12 @@ function withFrame({ framing }: AnyCodec, value: Buffer, headers: Headers): Buff
 /** Returns a function that converts a record of a table's topic to its entry in the store. */
 export function rewriterOf(store: Store, waiter: SchemaWaiter): StoreSource['rewrite'] {
   if (isExact(store.key) && !hasSchemas(store)) return undefined
-  const keyOf = store.handler === undefined ? ownKeyOf : handlerKeyOf
   const rewrite = (record: ConsumedRecord): ConsumedRecord => {
     const { key, value, headers } = record
     if (value !== null) store.value.framing?.prepare(value, headers)
     return {
       ...record,
-      key: key && keyOf(store.key, key, headers),
+      key: key && ownKeyOf(store.key, key, headers),
       value: value && withFrame(store.value, value, headers),
     }
   }
@@ -140,7 +110,9 @@ export function querySourceOf(store: Store, waiter: SchemaWaiter): StoreSource {
 
 /** Describes a table's own topic as the changelog of its store. */
 export function topicSourceOf(store: Store, waiter: SchemaWaiter): StoreSource {
-  // The form is stored with the local state, and keeps files with keys as written from being used.
-  const form = isExact(store.key) && !isRowCodec(store.value) ? '' : 'whole rows'
+  // The form is stored with the local state, and keeps files from being used whose keys are as
+  // written, or whose integers are rounded.
+  let form = isExact(store.key) && !isRowCodec(store.value) ? '' : 'whole rows'
+  if (store.key.name === 'json' || isPlainJson(store.value)) form = 'exact rows'
   return { ...sourceOf(store), form, rewrite: rewriterOf(store, waiter) }
 }

@@ -8,7 +8,7 @@
  */
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import type { CommittedStore } from '../state/committed-store.ts'
-import { handlerKeyOf, isExact } from './foreign-records.ts'
+import { isExact, ownKeyOf } from './foreign-records.ts'
 import type { Store } from './store.ts'
 
 /** Whether a store's keys can have spellings. A store's form covers keys with a schema ID. */
@@ -16,7 +16,7 @@ export const canHaveSpellings = ({ key }: Store): boolean =>
   !isExact(key) && key.framing === undefined
 
 const ownIdOf = ({ key }: Store, stored: string): string =>
-  textOf(handlerKeyOf(key, bytesOf(stored), []))
+  textOf(ownKeyOf(key, bytesOf(stored), []))
 
 /** Yields the keys that are not in the store's own encoding. */
 export async function* spellingsIn(store: Store, rows: CommittedStore) {

@@ -1,5 +1,5 @@
 /** The definition of an operator's state store. */
-import { type Codec, json } from '../../client/topics/codec.ts'
+import { type Codec, json, keyCodecOf } from '../../client/topics/codec.ts'
 import type { StoredValue } from '../state/committed-store.ts'
 import type { StoreKind } from '../state/layout.ts'
 import type { Calendar } from '../time/calendar.ts'
@@ -49,7 +49,7 @@ interface WindowedKeys extends Codec<unknown> {
 }
 
 export function windowedKeys(inner: Codec<unknown>): WindowedKeys {
-  return { ...json<unknown>(), inner }
+  return { ...keyCodecOf(json<unknown>()), inner }
 }
 
 /** Returns the bytes that determine the partition of a key. */

@@ -110,7 +110,7 @@ describe('JSON keys', () => {
     })
   }
 
-  it('are reported only for their second order if decoding rounds their integers', async () => {
+  it('are reported only for their second order if they have 64-bit integers', async () => {
     const d = driver(
       app('shop', (t) =>
         t.each('n', rows, { state: json<number>() }, (_, { state }) => state.set(1)),
@@ -123,7 +123,7 @@ describe('JSON keys', () => {
     assert.ok(d.log.length > 0 && d.log.every((line) => line.includes('another order')))
   })
 
-  it('keep separate states in a handler if they are integers that decoding rounds', async () => {
+  it('keep separate states in a handler if they are 64-bit integers', async () => {
     const d = driver(
       app('shop', (t) => {
         t.each('count', rows, { state: json<number>() }, (_, { key, state, send }) => {
@@ -142,7 +142,7 @@ describe('JSON keys', () => {
   })
 })
 
-describe('a JSON key with an integer that decoding rounds', () => {
+describe('a JSON key with a 64-bit integer', () => {
   const keyed = (name: string) => topic(name, { key: json<unknown>(), value: json<number>() })
   const keys = Array.from(
     { length: 24 },
@@ -164,19 +164,20 @@ describe('a JSON key with an integer that decoding rounds', () => {
   }
 
   for (const global of [false, true]) {
-    it(`is logged, and finds its row in a restored ${global ? 'global ' : ''}table`, async () => {
+    it(`finds its row in a restored ${global ? 'global ' : ''}table`, async () => {
       const d = start(global)
       await write(d, 'rows')
-      assert.equal(d.log.filter((line) => line.includes('rounds')).length, 1)
       await d.restart()
       await write(d, 'orders')
       assert.equal(d.read(out).filter(({ value }) => value === 1).length, keys.length)
     })
   }
 
-  it('is reported in a lookup after keyBy, which places the rounded key', async () => {
+  it('finds its row in a lookup after keyBy', async () => {
     const d = start(false, true)
     await write(d, 'rows')
-    assert.ok(d.logFields.some(({ event }) => event === 'streams.key_misplaced'))
+    await write(d, 'orders')
+    assert.equal(d.read(out).filter(({ value }) => value === 1).length, keys.length)
+    assert.deepEqual(d.log, [])
   })
 })

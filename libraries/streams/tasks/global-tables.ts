@@ -2,9 +2,8 @@
 
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import type { ConsumedRecord } from '../../client/fetched-batches.ts'
-import type { TaskContext } from '../graph/graph.ts'
 import { MemoryStore } from '../state/memory-store.ts'
-import { isRounded, logRounded, rewriterOf } from '../stores/foreign-records.ts'
+import { rewriterOf } from '../stores/foreign-records.ts'
 import type { SchemaWaiter } from '../stores/schema-codecs.ts'
 import type { Store } from '../stores/store.ts'
 import { type Change, decoded } from '../stores/store-cache.ts'
@@ -26,16 +25,8 @@ export class GlobalTables {
   readonly #queries: Queries
   readonly #drops: Drops
   readonly #waiter: SchemaWaiter
-  readonly #warn: TaskContext['warn']
 
-  constructor(
-    stores: readonly Store[],
-    queries: Queries,
-    drops: Drops,
-    waiter: SchemaWaiter,
-    warn: TaskContext['warn'],
-  ) {
-    this.#warn = warn
+  constructor(stores: readonly Store[], queries: Queries, drops: Drops, waiter: SchemaWaiter) {
     this.topics = [...new Set(stores.map(({ changelog }) => changelog))]
     this.#waiter = waiter
     this.#rows = new Map(stores.map((store) => [store, new MemoryStore()]))
@@ -55,9 +46,7 @@ export class GlobalTables {
       const rewrite = rewriterOf(store, this.#waiter)
       for (const record of records) {
         if (record.topic !== store.changelog) continue
-        const own = rewrite ? await rewrite(record) : record
-        this.#write(store, own)
-        if (record.key && isRounded(store.key, record.key, own.key!)) logRounded(this.#warn, record)
+        this.#write(store, rewrite ? await rewrite(record) : record)
       }
     }
   }

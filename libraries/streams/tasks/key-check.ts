@@ -18,7 +18,7 @@ import {
 import type { TopicFacts } from '../graph/topics.ts'
 import type { KeyNotes, PropertyOrder } from '../partition.ts'
 import { MisplacedKey } from '../record-error.ts'
-import { isExact, isRounded, logRounded } from '../stores/foreign-records.ts'
+import { isExact } from '../stores/foreign-records.ts'
 import { notReadyIn } from '../stores/schema-codecs.ts'
 import type { Input } from './input.ts'
 
@@ -58,7 +58,6 @@ interface TopicUse {
 interface KeyCheckDeps {
   readonly use: TopicUse
   readonly facts: TopicFacts
-  readonly warnOnce: TaskContext['warn']
   readonly warn: TaskContext['warn']
   /** The first order of each set of properties in the sub-topology. See `PropertyOrder`. */
   readonly orders: Map<number, number>
@@ -152,13 +151,13 @@ export class KeyCheck {
     return fault
   }
 
-  #faultOf(input: Input, { topic, handler }: Source): string | undefined {
+  #faultOf(input: Input, { topic }: Source): string | undefined {
     const codec = topic.key!
     let key: unknown
     let bytes: Uint8Array | undefined
     try {
       if (!isExact(codec)) key = input.record.key(topic)
-      if (!input.isOwn) bytes = this.#encode(input, codec, key, handler !== undefined)
+      if (!input.isOwn) bytes = isExact(codec) ? input.record.keyBytes! : codec.encode(key)
     } catch (error) {
       if (notReadyIn(error) !== undefined) throw error
       // The operator reports a key that its codec rejects.
@@ -184,18 +183,6 @@ export class KeyCheck {
     if (!this.#addOrder(order)) return SECOND_ORDER
     this.#shape = shape
     return undefined
-  }
-
-  /** Returns the bytes under which a key is stored. A handler keeps rounded keys apart. */
-  #encode(input: Input, codec: Codec<unknown>, key: unknown, isHandled: boolean): Uint8Array {
-    const written = input.record.keyBytes!
-    if (isExact(codec)) return written
-    const own = codec.encode(key)
-    if (written.equals(own) || !isRounded(codec, written, Buffer.from(own))) return own
-    if (isHandled) return written
-    const place = { topic: this.topic, partition: input.partition, offset: input.record.offset }
-    logRounded(this.#deps.warnOnce, place)
-    return own
   }
 
   #onWrongPartition(partitioner: PartitionerName): string {

@@ -404,7 +404,7 @@ describe('state that JSON does not preserve', () => {
     return d.logFields.map(({ event }) => event)
   }
 
-  const LOST = { 'a Set': new Set([1]), 'a nested Map': { a: [new Map()] }, 'a gap': [undefined] }
+  const LOST = { 'a Date': new Date(0), 'a gap': [undefined] }
   for (const [name, value] of Object.entries(LOST)) {
     it(`is reported once for ${name}`, async () => {
       assert.deepEqual(await eventsOf(value), ['streams.lossy_state'])

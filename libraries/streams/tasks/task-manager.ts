@@ -144,8 +144,8 @@ export class Tasks {
       hasMisplacedKeys: (one) => this.#hasMisplacedKeys(one),
     })
     const { warn, warnOnce, onTimeFinding } = new Warnings(clock, log)
-    this.globals = new GlobalTables(app.globals, this.queries, this.drops, this.waiter, warnOnce)
-    const checks = app.parts.flatMap((part) => keyChecksOf(part, { facts: topics, warn, warnOnce }))
+    this.globals = new GlobalTables(app.globals, this.queries, this.drops, this.waiter)
+    const checks = app.parts.flatMap((part) => keyChecksOf(part, { facts: topics, warn }))
     this.keyChecks = new Map(checks.map((check) => [check.topic, check]))
     this.#taskDeps = {
       ...deps,

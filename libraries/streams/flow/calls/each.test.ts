@@ -239,8 +239,7 @@ describe('libraries/streams/app', () => {
       json<{ at: Date }>()
       // @ts-expect-error: JSON loses the contents of a Map
       json<{ deep: { all: Map<string, number>[] } }>()
-      // @ts-expect-error: JSON cannot encode this type
-      json<bigint>()
+      json<{ id: number | bigint }>()
       json<{ maybe?: string; list: readonly number[]; any: unknown; or: 'a' | null }>()
     }
     assert.equal(typeof declare, 'function')

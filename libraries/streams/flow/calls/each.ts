@@ -14,7 +14,7 @@ import type { Edge, Forward, Keeper, Node, TaskContext } from '../../graph/graph
 import type { Output } from '../../partition.ts'
 import { type Failed, failedRecord, failedResult, unreadable } from '../../record-error.ts'
 import { dueText } from '../../state/layout.ts'
-import { handlerKeyOf } from '../../stores/foreign-records.ts'
+import { ownKeyOf } from '../../stores/foreign-records.ts'
 import type { Spellings } from '../../stores/spellings.ts'
 import type { Store } from '../../stores/store.ts'
 import type { Change } from '../../stores/store-cache.ts'
@@ -128,7 +128,7 @@ class Keys implements Handler, Keeper {
   /** Returns the ID of a record's key, which is the same for all its encodings. */
   idOf({ record: { key, headers }, topic }: Undecoded): string | undefined {
     if (key === null) return undefined
-    const id = textOf(topic.key === undefined ? key : handlerKeyOf(topic.key, key, headers))
+    const id = textOf(topic.key === undefined ? key : ownKeyOf(topic.key, key, headers))
     if (!this.#spellings?.hasDuplicates) return id
     const written = textOf(key)
     if (written === this.#spellings.storedKeyOf(id)) return id

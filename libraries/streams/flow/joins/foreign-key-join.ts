@@ -8,6 +8,7 @@
 import { bytesOf } from '../../../../base/byte-text.ts'
 import { type Codec, encodeText } from '../../../client/topics/codec.ts'
 import type { Edge, Node } from '../../graph/graph.ts'
+import { roundedBytesOf } from '../../migrations/rounded-rows.ts'
 import { indexPrefix } from '../../state/layout.ts'
 import { murmur3Text } from '../../stores/murmur3.ts'
 import type { Store } from '../../stores/store.ts'
@@ -36,6 +37,12 @@ export const NO_FOREIGN_KEY = 'no foreign key'
 
 function hashOf({ store }: Node, value: unknown): string {
   return value === undefined ? '' : murmur3Text(store!.value.encode(value))
+}
+
+function isHashOf(hash: string, left: Node, value: unknown): boolean {
+  if (hash === hashOf(left, value)) return true
+  const rounded = roundedBytesOf(left.store!.value, value)
+  return rounded !== undefined && hash === murmur3Text(rounded)
 }
 
 /** Creates the node that turns changes of left rows into subscriptions, keyed by foreign key. */
@@ -149,7 +156,7 @@ export function resolve(spec: ForeignKeyJoin, responses: readonly Edge[], store:
       return (key, response, timestampMs) => {
         const { hash, value: row } = response as Response
         const value = task.rowOf(left, key).value
-        if (hash !== hashOf(left, value)) return
+        if (!isHashOf(hash, left, value)) return
         const hasResult = value !== undefined && (row !== undefined || isLeft)
         rows.setResult(key, hasResult ? join(value, row, key) : undefined, timestampMs)
       }

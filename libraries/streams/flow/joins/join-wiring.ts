@@ -2,7 +2,7 @@
 
 import { UserError } from '../../../../base/errors.ts'
 import { checkOptionNames } from '../../../../base/option-names.ts'
-import type { Codec } from '../../../client/topics/codec.ts'
+import { type Codec, keyCodecOf } from '../../../client/topics/codec.ts'
 import type { Topic } from '../../../client/topics/topic.ts'
 import type { Edge, Node } from '../../graph/graph.ts'
 import { synchronous } from '../../record-error.ts'
@@ -138,7 +138,8 @@ export function tableOperators(wiring: Wiring, table: Node) {
       return foreignKeyJoin(wiring, name, { left: table, right, isLeft, keyOf, join }, codec)
     }
   }
-  const groupBy = (name: string, keyOf: KeyOf, key: AnyCodec) => {
+  const groupBy = (name: string, keyOf: KeyOf, keys: AnyCodec) => {
+    const key = keyCodecOf(keys)
     const { value } = table.store!
     wiring.claim(name)
     const topic = { name: `${wiring.app}-${name}-repartition`, key, value: changeCodec(value) }

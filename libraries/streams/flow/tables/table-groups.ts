@@ -2,10 +2,12 @@
  * Aggregation of a table's rows by another key. An update is sent to the row's old group, which
  * subtracts the old value, and to its new group, which adds the new value.
  */
+
 import { varintBytes, writeVarint } from '../../../../base/bytes.ts'
 import { UserError } from '../../../../base/errors.ts'
 import { type Codec, encodeText } from '../../../client/topics/codec.ts'
 import type { Edge, Node } from '../../graph/graph.ts'
+import { roundedBytesOf } from '../../migrations/rounded-rows.ts'
 import { murmur3Text } from '../../stores/murmur3.ts'
 import type { Store } from '../../stores/store.ts'
 import { type Fold, StoreCache } from '../../stores/store-cache.ts'
@@ -95,20 +97,21 @@ export function skipFailedRows(changes: Edge, store: Store, rows: Codec<unknown>
     open(task, out) {
       const cells = new StoreCache(store, task.load(store).committed, task.undo)
       const forward = out('results')
+      const bytesOf = (row: unknown) => (row === undefined ? undefined : rows.encode(row))
       task.keep(node, { take: () => cells.take(() => undefined), onCommitted: () => cells.trim() })
       return (key, change, timestampMs) => {
         const { before, after } = change as RowChange
         /** Changes the count of a value, unless it would become negative. */
-        const count = (value: unknown, step: number): boolean => {
-          if (value === undefined) return false
-          const cell = cells.at(cells.textOf(key) + murmur3Text(rows.encode(value)), key, false)
+        const count = (row: Uint8Array | undefined, step: number): boolean => {
+          if (row === undefined) return false
+          const cell = cells.at(cells.textOf(key) + murmur3Text(row), key, false)
           const total = ((cell.value as number | undefined) ?? 0) + step
           if (total >= 0) cells.set(cell, total === 0 ? undefined : total, timestampMs)
           return total >= 0
         }
         const apply = (isSubtracted: boolean, isAdded: boolean) => () => {
-          const wasAdded = !count(before, -1)
-          if (!isAdded) count(after, 1)
+          const wasAdded = !count(bytesOf(before), -1) && !count(roundedBytesOf(rows, before), -1)
+          if (!isAdded) count(bytesOf(after), 1)
           const rest = {
             before: wasAdded && isSubtracted ? before : undefined,
             after: isAdded ? after : undefined,

@@ -1,5 +1,6 @@
 /** Table operators: tables read from a topic, and aggregations by key. */
 
+import { isUtf8 } from 'node:buffer'
 import type {
   Edge,
   Forward,
@@ -131,8 +132,10 @@ function decodesIn(store: Store): NonNullable<Store['accepts']> {
   return (key, value) => {
     try {
       store.key.decode(key)
-      if (value !== null) store.value.decode(value)
-      return true
+      if (value === null) return true
+      store.value.decode(value)
+      // A store reads JSON with invalid UTF-8, which the topic's codec has rejected.
+      return store.value.name !== 'json' || isUtf8(value)
     } catch {
       return false
     }
