@@ -130,6 +130,12 @@ describe('cli/commands', () => {
     assert.match((await run('group reset shop --to noon')).err, /--to .*'noon'/)
   })
 
+  it('partition move deletes copies for a script only with --yes', async () => {
+    await run('topic create fewer -p 1 --replicas 3')
+    assert.match((await run('partition move fewer:0 1,2')).err, /from 3 to 2.*--yes/)
+    assert.equal((await run('partition move fewer:0 1,2 --yes')).code, 0)
+  })
+
   it('group list and describe show a group that uses the consumer protocol', async () => {
     await run('produce invoices -p 0', 'a\n')
     const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }

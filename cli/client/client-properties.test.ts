@@ -29,7 +29,11 @@ describe('cli/client/client-properties', () => {
   }
 
   it('reads Kafka client properties', () => {
-    assert.deepEqual(accessOf(undefined), { network: realNetwork, login: undefined })
+    assert.deepEqual(accessOf(undefined), {
+      network: realNetwork,
+      brokers: undefined,
+      login: undefined,
+    })
     const { network, login } = access(LOGIN)
     assert.equal(network, realNetwork)
     assert.deepEqual(login, { ...login, mechanism: 'PLAIN', user: 'al ice', password: 'p"w;' })

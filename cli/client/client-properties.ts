@@ -1,4 +1,4 @@
-/** Gives a command the TLS and SASL settings of the file that --command-config names. */
+/** Gives a command the brokers, TLS and SASL settings of the file that --command-config names. */
 import type { Network } from '../../base/network.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { RealNetwork, realNetwork } from '../../base/real/network.ts'
@@ -6,6 +6,7 @@ import { realRandom } from '../../base/real/random.ts'
 import { tokenSupplier } from '../../base/security/token-source.ts'
 import type { SaslCredentials } from '../../libraries/client/connection.ts'
 import {
+  type ClientConfig,
   readConfigFile,
   type Security,
   textOf,
@@ -14,18 +15,20 @@ import {
 export interface Access {
   readonly network: Network
   readonly login: SaslCredentials | undefined
+  /** The value of `bootstrap.servers`. */
+  readonly brokers: string | undefined
 }
 
 /** Loads the file. Throws UserError, whose message never includes a password. */
 export function accessOf(file: string | undefined): Access {
-  const { trust, login } = securityOf(file)
+  const { trust, login, brokers }: ClientConfig = file === undefined ? {} : readConfigFile(file)
   const network = trust === undefined ? realNetwork : new RealNetwork({ trust })
   if (login?.mechanism !== 'OAUTHBEARER') {
-    return { network, login: login && { ...login, random: realRandom } }
+    return { network, brokers, login: login && { ...login, random: realRandom } }
   }
   const { source, ...rest } = login
   const token = tokenSupplier(source, { clock: realClock, fetch, readText: textOf })
-  return { network, login: { ...rest, token } }
+  return { network, brokers, login: { ...rest, token } }
 }
 
 /** Like `accessOf`, but returns plain data. */

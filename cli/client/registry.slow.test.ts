@@ -1,26 +1,19 @@
 /** Runs commands on two clusters, in which the same schema ID stands for different schemas. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { connect, topic } from '../../libraries/client/client.ts'
 import { avro, schemaRegistry } from '../../libraries/schemas/schemas.ts'
 import { startCluster, type TestCluster } from '../../testing/start-cluster.ts'
 
-const MODULES = {
-  sql: '../sql/sql.js',
-  consume: '../commands/topics/consume.js',
-  produce: '../commands/topics/produce.js',
-}
-/** Replaces the default registry, because its ports may belong to a running `odradek dev`. */
-const SCRIPT = `
-  const [module, registry, ...words] = process.argv.slice(1)
-  const program = new (require('node:module').createRequire(module)('commander').Command)()
-  import(module).then((exported) => {
-    Object.entries(exported).find(([name]) => /^add.+Command$/.test(name))[1](program)
-    program.commands[0].setOptionValueWithSource('registry', registry, 'default')
-    return program.parseAsync(words, { from: 'user' })
-  })`
-const FOREIGN = /registry belongs to another cluster/
+/** Sends all HTTP requests to one port, because the default ones may belong to `odradek dev`. */
+const redirectTo = (port: string) =>
+  `data:text/javascript,import http from 'node:http'; import net from 'node:net';
+  http.globalAgent.createConnection = () => net.connect(${port}, '127.0.0.1')`
 
 describe('cli/client/registry', () => {
   let own: TestCluster
@@ -46,28 +39,31 @@ describe('cli/client/registry', () => {
     return cluster
   }
 
-  function run(byDefault: TestCluster, name: keyof typeof MODULES, ...words: string[]) {
-    const module = new URL(MODULES[name], import.meta.url).href
-    const start = ['-e', SCRIPT, module, byDefault.schemaRegistryUrl, name, '-b', own.bootstrap]
-    const env = { ...process.env, SCHEMA_REGISTRY_URL: undefined }
+  function run(registryOf: TestCluster, ...words: string[]) {
+    const start = ['--import', redirectTo(new URL(registryOf.schemaRegistryUrl).port), PROGRAM]
+    const env = { ...process.env, SCHEMA_REGISTRY_URL: undefined, ODRADEK_BOOTSTRAP: undefined }
     return promisify(execFile)(process.execPath, [...start, ...words], { env })
   }
 
-  it('decodes for SQL with the default registry only if it belongs to the cluster', async () => {
-    const query = ['-o', 'csv', 'select amount from sales limit 1']
-    assert.deepEqual(await run(own, 'sql', ...query), { stdout: 'amount\n500\n', stderr: '' })
-    await assert.rejects(run(other, 'sql', ...query), { stdout: '', stderr: FOREIGN })
-  })
-
-  it('warns in consume and produce, unless the user has named the registry', async () => {
-    for (const [name, word] of [
-      ['consume', '--exit'],
-      ['produce', '{"amount":1,"count":1}'],
+  it('uses the default registry only if it belongs to the cluster that was given', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'odradek-test-'))
+    const [schema, config] = [join(folder, 'a.avsc'), join(folder, 'client.properties')]
+    writeFileSync(schema, '"int"')
+    writeFileSync(config, `bootstrap.servers=${own.bootstrap}`)
+    const given = ['-b', own.bootstrap]
+    for (const [words, output] of [
+      [['sql', '-o', 'csv', 'select amount from sales', ...given], /^amount\n500\n$/],
+      [['consume', 'sales', '--from-beginning', '-e', '--schema', ...given], /"amount":500/],
+      [['produce', 'sales', '{"amount":1,"count":1}', '--schema', ...given], /^$/],
+      [['schema', 'register', 'a', schema, ...given], /is registered/],
+      [['schema', 'delete', 'a', '--yes', '--command-config', config], /^$/],
     ] as const) {
-      const words = ['sales', word, '--schema']
-      assert.match((await run(other, name, ...words)).stderr, FOREIGN)
-      const named = await run(other, name, ...words, '--registry', other.schemaRegistryUrl)
-      assert.doesNotMatch(named.stderr, FOREIGN)
+      await assert.rejects(run(other, ...words), { stdout: '', stderr: /--registry/ })
+      assert.match((await run(own, ...words)).stdout, output)
     }
+    rmSync(folder, { recursive: true })
+    const named = ['--registry', other.schemaRegistryUrl, ...given]
+    const { stdout } = await run(other, 'schema', 'list', '-o', 'json', ...named)
+    assert.equal(JSON.parse(stdout).length, 1)
   })
 })

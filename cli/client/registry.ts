@@ -1,12 +1,11 @@
 /** Connects a command to a schema registry. */
-import { type Command, Option } from 'commander'
+import { Option } from 'commander'
 import { UserError } from '../../base/errors.ts'
-import type { Cluster } from '../../libraries/client/cluster.ts'
 import { httpTransport, isHttpUrl } from '../../libraries/schemas/http-transport.ts'
 import { RestClient } from '../../libraries/schemas/rest-client.ts'
-import { RegistryError, UNAVAILABLE } from '../../libraries/schemas/rest-types.ts'
+import { RegistryError, type Transport, UNAVAILABLE } from '../../libraries/schemas/rest-types.ts'
 import { InvalidSchemaError, MAP_ENTRIES } from '../../libraries/schemas/schema.ts'
-import { printStatus } from '../output.ts'
+import { accessOf } from './client-properties.ts'
 import { HttpClient } from './http-client.ts'
 import { DEFAULT_BOOTSTRAP, EXIT, type SharedOptions, withCluster } from './session.ts'
 
@@ -19,6 +18,9 @@ export interface RegistryOptions {
 }
 
 type Target = RegistryOptions & Partial<SharedOptions>
+
+/** The default registry may belong to another cluster, in which an ID means another schema. */
+export class ForeignRegistryError extends UserError {}
 
 export function registryOption(): Option {
   const help = 'URLs of the schema registry, which may contain USER:PASSWORD@'
@@ -46,40 +48,56 @@ export async function withRegistry<T>(
   }
   const http = new HttpClient(options.commandConfig, isOwnCluster.bind(undefined, options))
   const request = http.request.bind(http)
+  const transport = httpTransport({ urls, request, timeoutMs: TIMEOUT_MS })
+  const isDefault = typeof target !== 'string' && options.registry === DEFAULT_URLS
+  let isChecked = !isDefault
+  const checked: Transport = async (one) => {
+    if (!isChecked) await expectOwnRegistry(new RestClient(transport), options)
+    isChecked = true
+    return transport(one)
+  }
   try {
-    return await work(new RestClient(httpTransport({ urls, request, timeoutMs: TIMEOUT_MS })))
+    return await work(new RestClient(checked))
   } catch (cause) {
     throw userErrorOf(cause)
   }
 }
 
-/** If a command names a registry and no brokers, only the file's CAs identify the cluster. */
-async function isOwnCluster(options: Target, id: string | undefined, hasOwnCa: boolean) {
-  const implied = options.registry === DEFAULT_URLS ? DEFAULT_BOOTSTRAP : undefined
-  const { bootstrap = implied, timeout = `${TIMEOUT_MS}` } = options
-  if (id === undefined) return false
-  if (bootstrap === undefined) return hasOwnCa
+/** Returns the brokers that the user has named, if any. */
+function namedBrokers({ bootstrap, commandConfig }: Target): string | undefined {
+  const isNamed = bootstrap !== undefined && bootstrap !== DEFAULT_BOOTSTRAP
+  return isNamed ? bootstrap : accessOf(commandConfig).brokers
+}
+
+function clusterIdOf(options: Target) {
+  const { bootstrap = DEFAULT_BOOTSTRAP, timeout = `${TIMEOUT_MS}` } = options
   return withCluster(
     { ...options, bootstrap, timeout, output: 'text' },
-    async (cluster) => (await cluster.metadata([])).clusterId === id,
+    async (cluster) => (await cluster.metadata([])).clusterId,
   )
 }
 
-/**
- * Warns and resolves to true if the user has named no registry, and the default one reports that it
- * belongs to another cluster. The same schema ID means something else there.
- */
-export async function isForeignRegistry(cluster: Cluster, command: Command) {
-  if (command.getOptionValueSource('registry') !== 'default') return false
+/** If a command names a registry and no brokers, only the file's CAs identify the cluster. */
+async function isOwnCluster(options: Target, id: string | undefined, hasOwnCa: boolean) {
+  if (id === undefined) return false
+  if (options.bootstrap === undefined && options.registry !== DEFAULT_URLS) return hasOwnCa
+  return (await clusterIdOf(options)) === id
+}
+
+/** Next to brokers that the user has named, the default registry must report their cluster ID. */
+async function expectOwnRegistry(client: RestClient, options: Target): Promise<void> {
+  const brokers = namedBrokers(options)
+  if (brokers === undefined && options.bootstrap === undefined) return
   type Identity = { scope?: { clusters?: Record<string, string> } }
   // Some registries lack this route. Any other failure recurs when a schema is requested.
-  const identity = await withRegistry(command.opts<Target>(), (client) =>
-    client.call<Identity>('GET', '/v1/metadata/id'),
-  ).catch(() => undefined)
+  const identity = await client.call<Identity>('GET', '/v1/metadata/id').catch(() => undefined)
   const owner = identity?.scope?.clusters?.['kafka-cluster']
-  if (!owner || owner === (await cluster.metadata([])).clusterId) return false
-  printStatus('warning: the default schema registry belongs to another cluster; pass --registry')
-  return true
+  if (owner ? owner === (await clusterIdOf(options)) : brokers === undefined) return
+  throw new ForeignRegistryError(
+    `the schema registry of the cluster at ${brokers ?? DEFAULT_BOOTSTRAP} was not found at the ` +
+      'default address; pass its URL with --registry, or set SCHEMA_REGISTRY_URL',
+    EXIT.usage,
+  )
 }
 
 /** Returns any error that does not come from a registry or a schema as it is. */

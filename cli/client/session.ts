@@ -89,12 +89,15 @@ export async function withCluster<T>(options: SharedOptions, work: Work<T>): Pro
 /** Like `withCluster`, but without hints, for callers that expect the cluster may be down. */
 export async function withAnyCluster<T>(options: SharedOptions, work: Work<T>): Promise<T> {
   const format = formatOf(options.output)
-  const { network, login } = accessOf(options.commandConfig)
+  const { network, login, brokers } = accessOf(options.commandConfig)
+  const isInFile = brokers !== undefined && options.bootstrap === DEFAULT_BOOTSTRAP
   const cluster = new Cluster(
     { network, clock: realClock },
     {
       login,
-      bootstrap: addressesOf(options.bootstrap),
+      bootstrap: isInFile
+        ? addressesOf(brokers, 'bootstrap.servers')
+        : addressesOf(options.bootstrap),
       clientId: 'odradek-cli',
       timeoutMs: timeoutOf(options.timeout),
       onResponse: noteDenials,

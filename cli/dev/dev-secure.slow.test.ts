@@ -114,7 +114,7 @@ describe('cli/dev --secure', () => {
     assert.equal(run(`role add writers carol ${access}`).status, 0)
     assert.match(run(`role list ${access}`).stdout, /^writers +1 +carol$/m)
     assert.equal(run(carols).status, 0)
-    assert.equal(run(`role remove writers carol ${access}`).status, 0)
+    assert.equal(run(`role remove writers carol misspelt ${access}`).status, 4)
     assert.equal(run(carols).status, 6)
     assert.equal(run(`role delete writers --yes ${access}`).status, 0)
     assert.equal(run(`acl allow read --user carol ${access}`).status, 2)

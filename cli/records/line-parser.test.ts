@@ -13,6 +13,14 @@ describe('cli/records/line-parser', () => {
     }
   })
 
+  it('sends a line without the key separator only if its key is declared', () => {
+    const keyed = { keySeparator: ':' }
+    assert.throws(() => parsed(keyed, 'a'), /--key .*--null-marker/)
+    assert.equal(parsed(keyed, ''), undefined)
+    assert.equal(String(parsed({ ...keyed, key: 'k' }, 'a')?.key), 'k')
+    assert.equal(parsed({ ...keyed, nullMarker: '-' }, '-:a')?.key, null)
+  })
+
   it('keeps an empty line that is a value or the null marker', () => {
     assert.deepEqual(parsed({}, '')?.value, Buffer.alloc(0))
     assert.equal(parsed({ schema: true, nullMarker: '' }, '')?.value, null)

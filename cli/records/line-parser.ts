@@ -65,12 +65,13 @@ export class LineParser {
   }
 
   /** Throws UserError. */
-  ofText(line: Buffer, where: string): ProducerRecord {
+  ofText(line: Buffer): ProducerRecord {
     const separator = this.#separator
     const at = separator === undefined ? -1 : line.indexOf(separator)
     if (at < 0) {
       if (separator !== undefined && this.#key === null) {
-        this.#warn(where, `has no key, because it does not contain '${this.#options.keySeparator}'`)
+        const advice = 'pass --key for such lines, or write the --null-marker as their key'
+        throw new UserError(`there is no key separator '${this.#options.keySeparator}'; ${advice}`)
       }
       return this.ofValue(this.#field(line, 'value'))
     }
@@ -78,7 +79,7 @@ export class LineParser {
     return this.ofValue(value, this.#field(line.subarray(0, at), 'key'))
   }
 
-  /** Returns undefined for a blank line where JSON is expected. Throws UserError. */
+  /** Returns undefined for a blank line where JSON or a key is expected. Throws UserError. */
   ofLine(line: Buffer, number: number): ProducerRecord | undefined {
     const { input, schema, keyField, timestampField } = this.#options
     if (input === 'csv') return line.length === 0 ? undefined : this.ofValue(line)
@@ -86,6 +87,7 @@ export class LineParser {
     if (needsJson && line.every((byte) => byte <= 0x20) && !this.#nullMarker?.equals(line)) {
       return undefined
     }
+    if (line.length === 0 && this.#separator !== undefined && this.#key === null) return undefined
     if (this.#isJson === undefined) {
       this.#isJson = isFromConsume(line)
       if (this.#isJson) {
@@ -101,7 +103,7 @@ export class LineParser {
     if (this.#options.charset === undefined && line.includes(CR)) {
       this.#warn(where, 'contains a carriage return, which is kept; only LF and CRLF end a line')
     }
-    return this.ofText(line, where)
+    return this.ofText(line)
   }
 
   #ofJson(line: Buffer): ProducerRecord {

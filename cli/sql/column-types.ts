@@ -2,12 +2,12 @@
  * Chooses the columns for a query from the types of a topic's fields.
  *
  * Invariant: a field that the query names has its own type, whatever other fields there are. If
- * that is impossible, a warning says so.
+ * SQL would not compute with its values by their meaning, there is an error.
  */
 import { nameText } from '../../base/units.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
 import { type FieldUsage, USES } from './field-usage.ts'
-import { DECIMAL_SCALE_MAX, isColumnName, sqlTypeOf, structNames } from './sql-types.ts'
+import { identifier, isColumnName, sqlTypeOf, structNames } from './sql-types.ts'
 
 const OWN_COLUMNS = ['_key', '_time', '_partition', '_offset', '_headers', '_value']
 /** DuckDB needs buffers for each scalar in a row, however rarely it is present. */
@@ -23,15 +23,14 @@ export class ColumnTypes {
   /** The type of each field that the query needs. */
   readonly types = new Map<string, ValueType>()
   readonly warnings: string[] = []
-  /** Whether arithmetic can easily exceed the digits of a DECIMAL. */
-  hasLongDecimals = false
+  /** The reasons why the query would give a wrong result, each with its remedy. */
+  readonly errors: string[] = []
+  readonly #topic: string
   readonly #usage: FieldUsage
-  readonly #isApproximate: boolean
 
-  /** `isApproximate` replaces the long decimals by doubles. */
-  constructor(fields: Fields, usage: FieldUsage, isApproximate: boolean) {
+  constructor(topic: string, fields: Fields, usage: FieldUsage) {
+    this.#topic = topic
     this.#usage = usage
-    this.#isApproximate = isApproximate
     this.#chooseNames([...fields.keys()].filter(isColumnName))
     for (const name of this.names.keys()) {
       if (usage.needs(name)) this.types.set(name, this.#pruned(fields.get(name)!, [name]))
@@ -60,10 +59,10 @@ export class ColumnTypes {
       owners.set(column.toLowerCase(), name)
       this.names.set(name, column)
       if (!owner || !this.#usage.needs(name)) continue
-      this.#warn(
-        [name],
-        `is a separate field from ${nameText(owner)}, and has the column ${nameText(column)}`,
-      )
+      const [first, own] = [nameText(owner), nameText(column)]
+      const problem = `is a separate field from ${first}, and has the column ${own}`
+      if (spellings.has(name)) this.#fail([name], `${problem}; use that name, as SQL ignores case`)
+      else this.#warn([name], problem)
     }
   }
 
@@ -86,19 +85,14 @@ export class ColumnTypes {
   /** Turns objects and lists into JSON, except on the paths that the query follows by name. */
   #collapsed(type: ValueType, path: Path): ValueType {
     const name = path.at(-1)!
-    const { named, members, expanded, readAsJson, hasIndex } = this.#usage
-    if (readAsJson.has(name)) {
-      if (hasIndex || type.kind === 'string')
-        this.#warn(path, 'is JSON in these wide records, so indexes start at 0 and text has quotes')
-      return JSON_TYPE
-    }
+    const { named, members, expanded } = this.#usage
     if (type.kind !== 'record' && !('items' in type)) return type
     if (!named.has(name)) return JSON_TYPE
     if ('items' in type) return { ...type, items: this.#collapsed(type.items, path) }
     const fields = [...type.fields].map(
       ([one, of]) => [one, this.#collapsed(of, [...path, one])] as const,
     )
-    const isFollowed = fields.some(([one]) => members.has(one) && !readAsJson.has(one))
+    const isFollowed = fields.some(([one]) => members.has(one))
     const record = this.#withAbsentMembers(new Map(fields), path)
     return isFollowed || expanded.has(name) ? record : JSON_TYPE
   }
@@ -113,10 +107,10 @@ export class ColumnTypes {
     return { kind: 'record', fields }
   }
 
-  #checked(type: ValueType, path: Path): ValueType {
+  #checked(type: ValueType, path: Path, isItem = false): ValueType {
     const usage = this.#usage
     const name = path.at(-1)!
-    if ('items' in type) return { ...type, items: this.#checked(type.items, path) }
+    if ('items' in type) return { ...type, items: this.#checked(type.items, path, true) }
     if (type.kind === 'unknown') {
       // Only the type NULL compares with both text and numbers, but it can store no later value.
       const isOperand = usage.stores
@@ -125,18 +119,35 @@ export class ColumnTypes {
       return isOperand ? { kind: 'null' } : type
     }
     const sqlType = sqlTypeOf(type)
-    const isCompared = usage.named.has(name) && usage.hasRole(name, 'value')
+    const isCompared = usage.isOperand(this.#topic, name, 'value')
+    const isMixed = type.meaning === 'mixed'
+    const field = path.map((one) => (/^[a-z_]\w*$/i.test(one) ? one : identifier(one))).join('.')
+    const unnamed = usage.comparesUnnamed ? ', and name the columns that the query compares' : ''
     if (sqlType === 'JSON') {
-      const hasTypedMember = usage.hasRole(name, 'type') && usage.membersOf(name).size > 0
-      if (isCompared || hasTypedMember || usage.hasRole(name, 'form')) {
-        this.#warn(path, 'is JSON, whose values compare as JSON text; use ->> and a cast')
-      }
+      const hasValues = (isMixed && !isItem) || usage.membersOf(name).size > 0
+      const isUsed =
+        isCompared ||
+        usage.isOperand(this.#topic, name, 'form') ||
+        (hasValues && usage.isOperand(this.#topic, name, 'type')) ||
+        (type.meaning !== undefined && usage.comparesUnnamed)
+      if (!isUsed) return JSON_TYPE
+      const [member] = usage.membersOf(name)
+      const value = field + (member === undefined ? (isItem ? '[1]' : '') : `.${member}`)
+      this.#fail(
+        path,
+        `${isMixed ? 'has values of several types' : 'is JSON'}, so it needs a cast: write ` +
+          `${value}::decimal(38, 9) or ${value}::double for numbers, or (${value}->>'$') for ` +
+          `text${unnamed}; try_cast gives NULL for the values that do not convert`,
+      )
       return JSON_TYPE
     }
     const isStoredForm = type.meaning !== undefined && /^(VARCHAR|BLOB|STRUCT)/.test(sqlType)
     if (isStoredForm && (usage.comparesUnnamed || (isCompared && usage.whole.has(name)))) {
-      const reason = type.meaning === 'mixed' ? 'has several types' : `is a ${type.meaning}`
-      this.#warn(path, `${reason}, but in this query it compares as ${sqlType}`)
+      const advice = isMixed
+        ? `cast it, as in ${field}::double or ${field}::varchar${unnamed}`
+        : 'compare it by name, and use neither its text nor its members in the same query'
+      const reason = isMixed ? 'has several types' : `is a ${type.meaning}`
+      this.#fail(path, `${reason}, but in this query it would compare as ${sqlType}; ${advice}`)
     }
     if (type.kind === 'record') {
       const fields = [...type.fields].map(
@@ -144,11 +155,11 @@ export class ColumnTypes {
       )
       return { ...type, fields: new Map(fields) }
     }
-    if (type.kind !== 'decimal' || type.scale <= DECIMAL_SCALE_MAX || !isCompared) return type
-    this.hasLongDecimals = !this.#isApproximate
-    if (!this.#isApproximate) return type
-    this.#warn(path, 'is read as DOUBLE, because the exact result has too many digits')
-    return { kind: 'double' }
+    return type
+  }
+
+  #fail(path: Path, problem: string): void {
+    if (!this.#usage.onlyDescribes) this.errors.push(`${nameText(path.join('.'))} ${problem}`)
   }
 
   #warn(path: Path, problem: string): void {

@@ -5,17 +5,8 @@
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
 import type { ColumnTypes } from './column-types.ts'
 import type { FieldUsage } from './field-usage.ts'
-import { type Kind, kindOf } from './json-shape.ts'
 import { identifier, literal, sqlTypeOf, structNames } from './sql-types.ts'
 
-const JSON_TYPES: Readonly<Record<Kind, string>> = {
-  object: "'OBJECT'",
-  array: "'ARRAY'",
-  number: "'BIGINT', 'UBIGINT', 'DOUBLE'",
-  boolean: "'BOOLEAN'",
-  string: "'VARCHAR'",
-}
-const JSON_TYPE: ValueType = { kind: 'json' }
 /** `from_json` keeps all digits of any number only if its structure has a DECIMAL somewhere. */
 const DECIMAL_TYPE: ValueType = { kind: 'decimal', precision: 1, scale: 0 }
 
@@ -25,15 +16,7 @@ export interface FieldColumns {
   readonly columns: readonly string[]
 }
 
-/**
- * `mixed` names the fields with values that do not fit. Those are checked unless the row
- * `is_typed`.
- */
-export function fieldColumns(
-  { names, types }: ColumnTypes,
-  mixed: ReadonlySet<string | undefined>,
-  usage: FieldUsage,
-): FieldColumns {
+export function fieldColumns({ names, types }: ColumnTypes, usage: FieldUsage): FieldColumns {
   // One parse serves all fields of a STRUCT, and DuckDB skips a STRUCT that the query does not use.
   const structOf = (name: string) => (usage.named.has(name) ? 'named' : 'other')
   const shared = new Map(structNames([...types.keys()]).map((name) => [name, structOf(name)]))
@@ -51,8 +34,7 @@ export function fieldColumns(
     if (type === undefined) return `error('the column was not read') AS ${identifier(column)}`
     const json = memberOf(parsed('j', `STRUCT(${identifier(name)} JSON)`), name)
     const value = shared.has(name) ? memberOf(shared.get(name)!, name) : fromJson(json, type)
-    const checked = `CASE WHEN is_typed THEN ${value} ELSE ${strictly(json, type, 0)} END`
-    return `${mixed.has(name) ? checked : value} AS ${identifier(column)}`
+    return `${value} AS ${identifier(column)}`
   })
   return { structs, columns }
 }
@@ -67,29 +49,3 @@ function parsed(json: string, sqlType: string): string {
 /** Only a cast from text reads the escapes of a BLOB. */
 export const fromJson = (json: string, type: ValueType): string =>
   `TRY_CAST(${parsed(json, sqlTypeOf(type, 'VARCHAR'))} AS ${sqlTypeOf(type)})`
-
-/** Gives NULL for a value of another kind, which `from_json` would convert, as `true` to 1. */
-function strictly(json: string, type: ValueType, depth: number): string {
-  const kind = kindOf(type)
-  if (kind === undefined || ['VARCHAR', 'JSON'].includes(sqlTypeOf(type)))
-    return fromJson(json, type)
-  const [value, part] = [`value${depth}`, `part${depth}`]
-  const named = (name: string, expression: string, body: string) =>
-    `list_transform([${expression}], lambda ${name}: ${body})[1]`
-  let converted = fromJson(value, type)
-  if (type.kind === 'list') {
-    const items = fromJson(value, { kind: 'list', items: JSON_TYPE })
-    converted = `list_transform(${items}, lambda ${part}: ${strictly(part, type.items, depth + 1)})`
-  } else if (type.kind === 'record') {
-    const fields = new Map([...type.fields.keys()].map((name) => [name, JSON_TYPE]))
-    const members = [...type.fields].map(
-      ([name, one]) => `${literal(name)}: ${strictly(memberOf(part, name), one, depth + 1)}`,
-    )
-    converted = named(part, fromJson(value, { kind: 'record', fields }), `{${members.join(', ')}}`)
-  }
-  return named(
-    value,
-    json,
-    `CASE WHEN json_type(${value}) IN (${JSON_TYPES[kind]}) THEN ${converted} END`,
-  )
-}

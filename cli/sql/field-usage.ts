@@ -3,7 +3,7 @@
  * alone, in any table and at any depth, so the result may include too many.
  */
 import type { DuckDBConnection } from '@duckdb/node-api'
-import { endOf, statementsOf, type Token } from './tokens.ts'
+import { endOf, statementsOf, type Token, tableNames } from './tokens.ts'
 
 /** The properties of DuckDB's syntax tree that matter here. */
 interface Node {
@@ -18,12 +18,16 @@ interface Node {
   readonly column_name_alias?: readonly string[]
   readonly qualified_name?: { readonly path: readonly string[] }
   readonly literal?: { readonly kind?: string; readonly text?: string }
-  readonly type_expr?: { readonly type_name?: string }
-  readonly syntax_type?: string
   readonly function?: Node
   readonly arguments?: readonly { readonly expression: Node }[]
   readonly children?: readonly Node[]
+  readonly left?: Node
   readonly right?: Node
+  readonly from_table?: Node
+  readonly subquery?: { readonly node: Node }
+  readonly using_columns?: readonly string[]
+  readonly replace_list?: readonly { readonly key: string; readonly value: Node }[]
+  readonly cte_map?: { readonly map?: readonly { key: string; value: { query_node: Node } }[] }
   readonly select_list?: readonly Node[]
   readonly modifiers?: readonly { readonly orders?: readonly { readonly expression: Node }[] }[]
 }
@@ -34,15 +38,15 @@ type Use = (typeof USES)[number]
 type Role = Use | 'passed'
 
 const ROLES: readonly (readonly [Role, RegExp])[] = [
-  ['passed', /^(OPERATOR_(CAST|IS_.*)|count|->>|json_.*)$/],
-  ['form', /~~|\|\||trim|regexp|split|substr|concat|_with|SLICE|^(replace|left|right|len.*|hex)$/],
+  ['passed', /^(OPERATOR_(CAST|IS_.*)|count|typeof|->>|json_.*|to_json)$/],
+  ['type', /^(len.*|array_length|cardinality)$/],
+  ['form', /~~|\|\||trim|regexp|split|substr|concat|_with|SLICE|^(replace|left|right|hex)$/],
   ['value', /^(COMPARE_.*|[-+*/]|(list_)?(min|max|sum|avg|median|sort)|greatest|least)$/],
   ['value', /^(.*quantile.*|epoch.*|date_part)$/],
 ]
 const CLAUSE_ROLES: Readonly<Record<string, Role>> = { orders: 'value', partitions: 'type' }
 /** Protobuf's only spelling of a duration, which is equal as text if it is equal by value. */
 const DURATION_TEXT = /^(-?\d+(\.(\d{3})+(?<!000))?s)?$/
-const JSON_READER = /^(->>?|from_json\w*|json_(?!(object|array|group_\w+)$)\w+)$/
 const CATALOG_TABLE = /^(duckdb|pragma|pg|sqlite)_/i
 const PLAIN_TABLE_FUNCTION = /^(unnest|range|generate_series|read_\w+)$/
 
@@ -60,13 +64,23 @@ class Names extends Set<string> {
   }
 }
 
+/** The names that a FROM clause provides, in lower case. */
+interface Scope {
+  /** The columns that stand for an expression, as `a` and as `table.a`. */
+  readonly aliases: readonly string[]
+  /** The topic behind each table name. */
+  readonly topics: ReadonlyMap<string, string>
+}
+
+const NO_SCOPE: Scope = { aliases: [], topics: new Map() }
+
 export class FieldUsage {
   /** Whether the query may depend on columns that it does not name, as `select *` does. */
   needsAll = false
   /** Whether the query compares columns without naming them, as `from t order by 1` does. */
   comparesUnnamed = false
-  hasIndex = false
-  multiplies = false
+  /** Whether the query only shows the types of columns. */
+  onlyDescribes = true
   /** Whether the query writes a file or a table. */
   stores = false
   readonly spellings = new Set<string>()
@@ -78,9 +92,11 @@ export class FieldUsage {
   readonly whole = new Names()
   /** The `a` of `a.*` or `unnest(a)`. */
   readonly expanded = new Names()
-  /** The operands of indexes and JSON operators, which treat JSON unlike other types. */
-  readonly readAsJson = new Names()
   readonly #roles = { value: new Names(), form: new Names(), type: new Names() }
+  /** Like `#roles`, without references to aliases. A name has `TOPIC/` in front if known. */
+  readonly #operands = { value: new Names(), form: new Names(), type: new Names() }
+  #topics: readonly string[] = []
+  readonly #ctes = new Map<string, Node>()
   readonly #tables = new Names()
   readonly #references = new Names()
   #isSummary = false
@@ -90,9 +106,11 @@ export class FieldUsage {
     const bytes = Buffer.from(sql)
     const trees: unknown[] = []
     usage.#addTokens(tokens)
+    usage.#topics = tableNames(tokens)
     for (const statement of statementsOf(tokens)) {
       const words = statement.map(({ word }) => word)
       if (words[0] === 'set' && !words.includes('(')) continue
+      usage.onlyDescribes &&= /^(desc(ribe)?|show)$/.test(words[0]!)
       // DuckDB gives a syntax tree only for a SELECT, which may be part of another statement.
       const isOuter = /^(copy|create|insert)$/.test(words[0]!)
       const inner = words.findIndex((word) => /^(select|from|with)$/.test(word))
@@ -109,16 +127,13 @@ export class FieldUsage {
       else usage.#addUnparsed(statement)
     }
     // Each pass follows the aliases one step further.
-    const count = () =>
-      USES.reduce((sum, use) => sum + usage.#roles[use].size, usage.readAsJson.size)
+    const count = () => USES.reduce((sum, use) => sum + usage.#roles[use].size, 0)
     for (let known = -1; known < count(); ) {
       known = count()
       usage.#visit(trees, 'passed')
     }
     // The name of a table stands for its whole row.
     usage.needsAll ||= [...usage.#tables].some((name) => usage.#references.has(name))
-    // Whether a column is JSON depends on the size of all columns.
-    usage.needsAll ||= [...usage.readAsJson].some((name) => !/^_(key|value|headers)$/.test(name))
     return usage
   }
 
@@ -133,6 +148,11 @@ export class FieldUsage {
 
   hasRole(name: string, role: Use): boolean {
     return this.#roles[role].has(name) || (role === 'value' && this.#isSummary)
+  }
+
+  /** Whether the query uses the field in this way without a cast. */
+  isOperand(topic: string, name: string, use: Use): boolean {
+    return this.#operands[use].has(name) || this.#operands[use].has(`${topic}/${name}`)
   }
 
   #addTokens(tokens: readonly Token[]): void {
@@ -158,43 +178,82 @@ export class FieldUsage {
 
   /** Without a syntax tree, any name may be the operand of any operator in the statement. */
   #addUnparsed(statement: readonly Token[]): void {
-    const isJson = statement.some(({ word }) => word === '[' || JSON_READER.test(word))
-    for (const { value } of statement) {
+    for (const [at, { value }] of statement.entries()) {
       this.#roles.value.add(value)
-      if (isJson) this.readAsJson.add(value)
+      const isCast = /^(::|->>|as)$/.test(statement[at + 1]?.word ?? '')
+      if (!isCast) this.#operands.value.add(value)
     }
   }
 
-  #visit(tree: unknown, outer: Role, isInJson = false): void {
+  #addUse(path: readonly string[], use: Use, { aliases, topics }: Scope): void {
+    const topic = path.length > 1 ? topics.get(path[0]!.toLowerCase()) : undefined
+    const isAlias = aliases.includes(path.join('.').toLowerCase())
+    for (const [at, name] of path.toReversed().entries()) {
+      const role = at === 0 || use === 'type' ? use : 'form'
+      this.#roles[role].add(name)
+      if (isAlias || (topic && at === path.length - 1)) continue
+      this.#operands[role].add(topic ? `${topic}/${name}` : name)
+    }
+  }
+
+  #visit(tree: unknown, outer: Role, outerScope = NO_SCOPE): void {
     if (typeof tree !== 'object' || tree === null) return
     const node = tree as Node
     const role = this.#roleOf(node, outer)
-    for (const [at, name] of node.column_names?.toReversed().entries() ?? []) {
-      if (role !== 'passed') this.#roles[at === 0 || role === 'type' ? role : 'form'].add(name)
+    for (const { key, value } of node.cte_map?.map ?? []) this.#ctes.set(key, value.query_node)
+    const scope = node.from_table ? this.#scopeOf(node.from_table) : outerScope
+    if (role !== 'passed') this.#addUse(node.column_names ?? [], role, scope)
+    for (const name of node.using_columns ?? []) {
+      for (const side of [node.left!, node.right!])
+        this.#addUse([tableNameOf(side), name].filter(Boolean), 'type', this.#scopeOf(side))
     }
     const reference = lastName(node) ?? node.schema
     if (reference !== undefined) this.#references.add(reference)
-    const isPassedOn = isInJson || aliasesOf(node).some((alias) => this.readAsJson.has(alias))
-    const isJson = readsJson(node) || (isPassedOn && !isComputed(node))
-    if (isJson && reference !== undefined) this.readAsJson.add(reference)
-    this.hasIndex ||= isIndex(node)
     this.comparesUnnamed ||= role === 'value' && /^(STAR|POSITIONAL)/.test(node.class ?? '')
     if (node.type === 'BASE_TABLE') this.#tables.add(node.alias ?? node.qualified_name!.path[0]!)
     this.needsAll ||= hasUnnamedColumns(node)
-    this.multiplies ||= node.function_name === '*'
     this.#isSummary ||= node.show_type === 'SUMMARY'
     if (/^arg_?(min|max)|^(min|max)_by/.test(node.function_name ?? '')) {
-      this.#visit(secondOperand(node), 'value')
+      this.#visit(secondOperand(node), 'value', scope)
     }
     const { modifiers = [], ...parts } = node
     // The column `a.b` of a subquery has the implicit alias `b`.
     parts.select_list &&= parts.select_list.map((one) => ({ alias: lastName(one), ...one }))
+    parts.replace_list &&= parts.replace_list.map(({ key, value }) => ({
+      key,
+      value: { ...value, alias: key },
+    }))
     for (const { orders = [], ...rest } of modifiers) {
-      this.#visit(rest, role)
-      for (const { expression } of orders) this.#visit(sortedBy(expression, parts), 'value')
+      const visible = { ...scope, aliases: [...scope.aliases, ...selectedAliases(node)] }
+      this.#visit(rest, role, visible)
+      for (const { expression } of orders) {
+        const sorted = sortedBy(expression, parts)
+        this.#visit(
+          sorted,
+          'value',
+          sorted === expression && expression.column_names ? visible : scope,
+        )
+      }
     }
     for (const [key, part] of Object.entries(parts))
-      this.#visit(part, CLAUSE_ROLES[key] ?? role, isJson)
+      this.#visit(part, CLAUSE_ROLES[key] ?? role, scope)
+  }
+
+  /** `path` has the enclosing queries, because a CTE can refer to its own name. */
+  #scopeOf(source: Node, path: readonly Node[] = []): Scope {
+    if (source.type === 'JOIN') {
+      const sides = [source.left!, source.right!].map((side) => this.#scopeOf(side, path))
+      const topics = new Map(sides.flatMap((side) => [...side.topics]))
+      return { aliases: sides.flatMap((side) => side.aliases), topics }
+    }
+    const [name = '', table] = [source.qualified_name?.path?.[0], tableNameOf(source)]
+    const query = source.subquery?.node ?? this.#ctes.get(name)
+    if (query === undefined || path.includes(query))
+      return { aliases: [], topics: new Map(this.#topics.includes(name) ? [[table, name]] : []) }
+    const passesOn = query.select_list?.some((one) => one.class === 'STAR')
+    const inner = passesOn ? this.#scopeOf(query.from_table!, [...path, query]).aliases : []
+    const aliases = [...selectedAliases(query), ...inner]
+    return { ...NO_SCOPE, aliases: aliases.flatMap((one) => [one, `${table}.${one}`]) }
   }
 
   #roleOf(node: Node, outer: Role): Role {
@@ -218,24 +277,16 @@ const lastName = (node: Node) => node.column_names?.at(-1)
 const aliasesOf = (node: Node) =>
   node.class && node.alias ? [node.alias] : (node.column_name_alias ?? [])
 
+const tableNameOf = (source: Node) =>
+  (source.alias ?? source.qualified_name?.path?.[0] ?? '').toLowerCase()
+
+const selectedAliases = ({ select_list = [] }: Node): string[] =>
+  select_list
+    .flatMap(({ alias, replace_list = [] }) => alias ?? replace_list.map(({ key }) => key))
+    .map((name) => name.toLowerCase())
+
 const secondOperand = (node: Node) =>
   node.right ?? node.children?.[1] ?? node.arguments?.[1]?.expression
-
-const isIndex = ({ type, children }: Node) =>
-  type === 'ARRAY_EXTRACT' && children![1]!.literal?.kind !== 'STRING'
-
-/** Whether the type of an expression is independent of whether its operands are JSON. */
-const isComputed = (node: Node) =>
-  /^(FUNCTION|COMPARISON)$/.test(node.class ?? '') &&
-  !/^(any_value|first|last|arg_?m..|m.._by|nullif)$/.test(node.function_name ?? '')
-
-/** A comparison with text in double quotes also expects JSON. */
-const readsJson = (node: Node) =>
-  isIndex(node) ||
-  JSON_READER.test(node.function_name ?? '') ||
-  node.syntax_type === 'SINGLE_ARROW' ||
-  node.type_expr?.type_name?.toLowerCase() === 'json' ||
-  /^"./.test(secondOperand(node)?.literal?.text ?? '')
 
 /** Resolves `order by 2` and `order by all`. */
 function sortedBy(expression: Node, query: Node): unknown {

@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { DuckDBInstance } from '@duckdb/node-api'
-import { copyWarnings, isFormula } from './formulas.ts'
-import { tokensOf } from './tokens.ts'
+import { isFormula, withFormulaCheck } from './formulas.ts'
 
 describe('cli/sql/formulas', () => {
   it('finds text that a spreadsheet would run', () => {
@@ -13,23 +12,32 @@ describe('cli/sql/formulas', () => {
       assert.ok(isFormula(text), text)
   })
 
-  it('finds the same text in the file of a COPY, whether or not it is quoted', async () => {
+  it('stops a COPY at the same text, and leaves the file as it was', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'odradek-test-'))
     const file = join(folder, 'a.csv')
     const instance = await DuckDBInstance.create(':memory:', { threads: '1' })
     const connection = await instance.connect()
     const ends = ['', '1', '1,5', '"007"', '1&"a"', 'SUM(1,2)']
+    const copy = async (sql: string) => connection.run(await withFormulaCheck(connection, sql))
     try {
-      for (const option of ['header', "delimiter '|'", "delimiter ';'", 'force_quote *']) {
-        for (const text of [...'=-@a'].flatMap((start) => ends.map((end) => start + end))) {
-          const sql = `copy (select 1 a, '${text}' b, -1 c) to '${file}' (${option})`
+      for (const text of [...'=-@a'].flatMap((start) => ends.map((end) => start + end))) {
+        await connection.run(`create or replace table t as select 2 a, '${text}' b, -1 c`)
+        const header = `(select 1 "${text.replaceAll('"', '""')}")`
+        for (const source of ['t', 'main.t (a, b)', '(from t order by a)', header]) {
+          const sql = `-- é\ncopy ${source} to '${file}' (delimiter ';');`
           await connection.run(sql)
-          const warnings = await copyWarnings(await tokensOf(connection, sql))
-          // The scan does not know the delimiter, and `@a|` can start a link.
-          if (text[0] === '@' && option.includes('|') && !isFormula(text)) continue
-          assert.equal(warnings.length > 0, isFormula(text), sql)
+          const exact = readFileSync(file, 'utf8')
+          await copy(`copy (select '-inf'::double n) to '${file}'`)
+          if (isFormula(text)) await assert.rejects(copy(sql), /--exact/, sql)
+          else await copy(sql)
+          assert.equal(readFileSync(file, 'utf8'), isFormula(text) ? 'n\n-inf\n' : exact, sql)
         }
       }
+      const sorted = 'select i::varchar s from range(300000) r(i) order by i desc'
+      await copy(`copy (${sorted}) to '${file}' (header false)`)
+      assert.match(readFileSync(file, 'utf8'), /^299999\n299998\n/)
+      for (const end of [".parquet'", ".json.gz'", "' (format json)"])
+        await copy(`copy (select '=1' a) to '${file}${end}`)
     } finally {
       connection.closeSync()
       instance.closeSync()

@@ -1,49 +1,42 @@
-/** Finds the text in CSV that a spreadsheet would run as a formula. */
-import { statSync } from 'node:fs'
-import { open } from 'node:fs/promises'
-import { endOf, type Token } from './tokens.ts'
+/** Keeps text that a spreadsheet would run as a formula out of CSV. */
+import type { DuckDBConnection } from '@duckdb/node-api'
+import { literal } from './sql-types.ts'
+import { endOf, statementsOf, tokensOf } from './tokens.ts'
 
-const NUMBER = String.raw`[+-][ .]?\d[\d., ]*(?:[eE][+-]?\d+|%)?`
-/** Signs alone and signed numbers are harmless. So is `@`, unless a call or a link follows. */
-const formulaUpTo = (end: string) =>
-  `(?:@(?:(?!${end})[^(|])*[(|]|(?!(?:[=+-]+|${NUMBER})(?:${end}))[=+-])`
-const FORMULA = new RegExp(String.raw`^\s*${formulaUpTo('$')}`)
-const UNQUOTED = formulaUpTo(String.raw`[",;|\t\r\n\]}]|$`)
-const FORMULA_CELL = new RegExp(
-  String.raw`[,;|\t\n](?:" *${formulaUpTo('"(?!")|$')}| *${UNQUOTED})`,
-)
-const OVERLAP_LENGTH = 64
+/** DuckDB evaluates these patterns too. `@` is harmless unless a call or a link follows. */
+const SUSPECT = /^\s*(@[^(|]*[(|]|[=+-])/
+/** Matches signs alone and signed numbers. */
+const HARMLESS = /^\s*([=+-]+|[+-][ .]?\d[\d., ]*([eE][+-]?\d+|%)?)$/
 
-export const isFormula = (text: string): boolean => FORMULA.test(text)
+export const FORMULA_PROBLEM =
+  'has text that a spreadsheet would run as a formula; pass --exact to write it as it is, ' +
+  'or use another format'
 
-/** Returns a warning if a statement that has run is a COPY to CSV with such text. */
-export async function copyWarnings(statement: readonly Token[]): Promise<string[]> {
-  if (statement[0]!.word !== 'copy') return []
-  const rest = statement.slice(statement[1]!.word === '(' ? endOf(statement, 2) : 1)
-  const after = (word: string) => rest.find((_, at) => rest[at - 1]?.word === word)?.value
-  const path = after('to')
-  if (
-    path === undefined ||
-    /parquet|json|blob/i.test(after('format') ?? /\.\w+(?=(\.gz|\.zst)?$)/.exec(path)?.[0] ?? '')
-  )
-    return []
-  const isCompressed = /\.(gz|zst)$/.test(path) || after('compression') !== undefined
-  const isReadable =
-    !isCompressed &&
-    !path.startsWith('/dev/') &&
-    statSync(path, { throwIfNoEntry: false })?.isFile()
-  if (isReadable && !(await hasFormula(path).catch(() => true))) return []
-  const subject = isReadable ? `${path} has` : 'the output of COPY may have'
-  return [`warning: ${subject} text that a spreadsheet would run; use -o csv, or pass --exact`]
-}
+export const isFormula = (text: string): boolean => SUSPECT.test(text) && !HARMLESS.test(text)
 
-async function hasFormula(path: string): Promise<boolean> {
-  let text = '\n'
-  // On Windows, the next statement cannot replace the file until it is closed.
-  await using file = await open(path)
-  for await (const chunk of file.createReadStream({ encoding: 'latin1' })) {
-    text = text.slice(-OVERLAP_LENGTH) + chunk
-    if (FORMULA_CELL.test(text)) return true
-  }
-  return false
+const isFormulaSql = (text: string): string =>
+  `regexp_matches(${text}, ${literal(SUSPECT.source)})
+    AND NOT regexp_matches(${text}, ${literal(HARMLESS.source)})`
+
+/** Makes a COPY to CSV fail before it writes a formula. Returns any other statement as it is. */
+export async function withFormulaCheck(connection: DuckDBConnection, sql: string): Promise<string> {
+  const [tokens = []] = statementsOf(await tokensOf(connection, sql))
+  if (tokens[0]?.word !== 'copy') return sql
+  const open = tokens.findIndex(({ word }) => /^(\(|to|from)$/.test(word))
+  const to = tokens[open]?.word === '(' ? endOf(tokens, open + 1) + 1 : open
+  if (tokens[to]?.word !== 'to') return sql
+  const after = (word: string) => tokens.find((_, at) => at > to && tokens[at - 1]!.word === word)
+  const extension = /\.(\w+?)(\.gz|\.zst)?$/.exec(after('to')!.value)?.[1]
+  if (/parquet|json|blob/i.test(after('format')?.value ?? extension ?? '')) return sql
+  const bytes = Buffer.from(sql)
+  const text = (from: number, until: number) =>
+    bytes.toString('utf8', tokens[from]!.start, tokens[until - 1]!.end)
+  const columns = open === to ? '*' : text(open + 1, to - 1)
+  const source = open === 1 ? `* FROM (${columns})` : `${columns} FROM ${text(1, open)}`
+  const isText = "regexp_full_match(typeof(COLUMNS(*)), 'VARCHAR|JSON|BLOB|VARIANT|(ENUM|UNION).*')"
+  const check = `CASE
+    WHEN ${isFormulaSql('alias(COLUMNS(*))')}
+      OR ${isText} AND ${isFormulaSql('COLUMNS(*)::VARCHAR')}
+    THEN error('column ' || alias(COLUMNS(*)) || ${literal(` ${FORMULA_PROBLEM}`)}) ELSE true END`
+  return `COPY (FROM (SELECT ${source}) WHERE ${check})\n${text(to, tokens.length)}`
 }

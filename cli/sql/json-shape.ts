@@ -1,6 +1,6 @@
 /**
- * Infers the type of JSON values from all of them. Where values of several kinds meet, the most
- * frequent kind decides, so that one bad record does not change a column for all the others.
+ * Infers the type of JSON values from all of them. Where values of several kinds meet, the type is
+ * JSON, which changes none of them.
  */
 import { isObject, type JsonObject } from '../../libraries/schemas/json-text.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
@@ -20,20 +20,13 @@ const NUMBER = /^-?(?=\d)0*(\d*)(?:\.(\d*?)0*)?(?:e([+-]?\d+))?$/i
 /** A double holds any number of this many digits. */
 const DOUBLE_DIGITS = 15
 const UNKNOWN: ValueType = { kind: 'unknown' }
+const MIXED: ValueType = { kind: 'json', meaning: 'mixed' }
 const LONG_LIMIT = 2n ** 63n
 
-export type Kind = 'object' | 'array' | 'number' | 'boolean' | 'string'
-
-export interface Misfit {
-  readonly path: readonly string[]
-  readonly count: number
-  readonly problem: string
-  /** Whether the values must become NULL. */
-  readonly isRejected?: boolean
-}
+type Kind = 'object' | 'array' | 'number' | 'boolean' | 'string'
 
 /** Returns the kind of JSON value that a type holds, or undefined if it holds any. */
-export function kindOf({ kind }: ValueType): Kind | undefined {
+function kindOf({ kind }: ValueType): Kind | undefined {
   if (kind === 'json' || kind === 'unknown' || kind === 'null') return undefined
   if (kind === 'record' || kind === 'map') return 'object'
   if (kind === 'list') return 'array'
@@ -82,11 +75,20 @@ export class JsonShape {
     }
   }
 
-  /** `declared` is the type that registered schemas give this place. Its kind takes precedence. */
+  /** `declared` is the type that registered schemas give this place. */
   type(declared: ValueType = UNKNOWN): ValueType {
     const kind = declared.kind === 'unknown' ? this.#kind() : kindOf(declared)
-    if (kind === undefined || this.#counts[kind] === 0 || declared.kind === 'map') return declared
-    if (kind === 'number') return mergeTypes(declared, this.#numberType())
+    const count = Object.values(this.#counts).reduce((sum, one) => sum + one)
+    if (kind === undefined || count === 0) return declared
+    const isTime = /date|time/.test(declared.kind)
+    if (count > (isTime ? this.#timeStrings : this.#counts[kind])) return MIXED
+    if (declared.kind === 'map') return declared
+    if (kind === 'number') {
+      const type = mergeTypes(declared, this.#numberType())
+      return type.kind === 'decimal' && type.precision > DECIMAL_DIGITS_MAX
+        ? { kind: 'json', meaning: 'number' }
+        : type
+    }
     if (kind === 'string' || kind === 'boolean')
       return declared.kind === 'unknown' ? { kind } : declared
     if (this.#depth === DEPTH_MAX) return declared.kind === 'unknown' ? { kind: 'json' } : declared
@@ -103,30 +105,9 @@ export class JsonShape {
     return { kind: 'record', fields }
   }
 
-  /** Yields each place at which `type` does not hold all values as they are. */
-  *misfits(type: ValueType, path: readonly string[] = []): Generator<Misfit> {
-    const kind = kindOf(type)
-    if (kind === undefined) return
-    const all = Object.values(this.#counts).reduce((sum, count) => sum + count)
-    const isTime = /date|time/.test(type.kind)
-    const count = all - (isTime ? this.#timeStrings : this.#counts[kind])
-    // Text holds any value, as its JSON.
-    const isRejected = type.kind !== 'string'
-    const effect = isRejected ? '' : ', and read as text'
-    const problem = `not of type ${isTime ? type.kind : kind}${effect}`
-    if (count > 0) yield { path, count, problem, isRejected }
-    if (type.kind === 'decimal' && type.precision > DECIMAL_DIGITS_MAX) {
-      const problem = `kept as text, because they need more than ${DECIMAL_DIGITS_MAX} digits`
-      yield { path, count: this.#counts.number, problem }
-    }
-    if (type.kind === 'list') yield* this.#items?.misfits(type.items, [...path, '*']) ?? []
-    if (type.kind !== 'record') return
-    if (this.#omittedCount > 0 && this.#depth === 0) {
-      yield { path, count: this.#omittedCount, problem: 'in fields that have no column' }
-    }
-    for (const [name, shape] of this.#fields) {
-      yield* shape.misfits(type.fields.get(name) ?? UNKNOWN, [...path, name])
-    }
+  /** The number of values in fields that are not part of the type. */
+  get omittedCount(): number {
+    return this.#omittedCount
   }
 
   /** Whether some of the values, taken alone, could have a type of another kind. */
@@ -142,9 +123,7 @@ export class JsonShape {
   }
 
   #kind(): Kind | undefined {
-    const counts = Object.entries(this.#counts) as [Kind, number][]
-    const [kind, count] = counts.reduce((best, one) => (one[1] > best[1] ? one : best))
-    return count === 0 ? undefined : kind
+    return (Object.keys(this.#counts) as Kind[]).find((kind) => this.#counts[kind] > 0)
   }
 
   #addItems(items: readonly unknown[]): void {

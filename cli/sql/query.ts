@@ -13,7 +13,7 @@ import { EXIT } from '../client/session.ts'
 import { ALL_TIME, type TimeRange } from '../client/time-range.ts'
 import { type Database, memoryLimitMb } from './duckdb.ts'
 import { FieldUsage } from './field-usage.ts'
-import { copyWarnings } from './formulas.ts'
+import { withFormulaCheck } from './formulas.ts'
 import { withPipesCopied } from './pipes.ts'
 import type { RecordDecoder } from './record-decoder.ts'
 import { printResult, type ResultFormat, type StartedResult } from './result-output.ts'
@@ -24,9 +24,9 @@ import { TopicTable } from './topic-table.ts'
 
 const MISSING_TABLE = /Table with name "?(.+?)"? does not exist/
 const DECIMAL_OVERFLOW = /^[\w ]+ Error: (Overflow|Needed scale|.*(?:cast|Casting) value.*DECIMAL)/
+const OVERFLOW_HINT = '\nFor an approximate result, cast the operands, as in price::double.'
 const UNQUOTED_TOPIC =
   /\b(?:from|join|describe|summarize|copy|pivot)\s+((?:\d+[a-z_]|\w+[.-])[\w.-]*)/i
-const SELECT_STATEMENT = 1
 
 export interface QueryOptions {
   readonly sql: string
@@ -34,8 +34,10 @@ export interface QueryOptions {
   readonly latest: readonly string[]
   readonly format: ResultFormat
   readonly isRepeated: boolean
-  /** Whether the user has asked for CSV with the exact text. */
+  /** Whether CSV may have text that a spreadsheet would run. */
   readonly isExact: boolean
+  /** Whether the fields that cannot be read from a record are NULL, instead of an error. */
+  readonly allowsInvalid: boolean
   decoderOf(topic: string, usage: FieldUsage): Promise<RecordDecoder>
 }
 
@@ -47,7 +49,6 @@ export class Query {
   readonly #topicIds = new Map<string, string>()
   #tokens: readonly Token[] = []
   #usage = new FieldUsage()
-  #warnings = new Set<string>()
   #range = ALL_TIME
 
   constructor(cluster: Cluster, database: Database, options: QueryOptions) {
@@ -83,23 +84,18 @@ export class Query {
     const topics = await this.#findTopics()
     // The ends are looked up before any topic is read, so that they belong to one moment.
     const stable = await Promise.all(topics.map((topic) => stableEnds(this.#cluster, topic)))
-    this.#warnings = new Set(stable.flatMap(({ warnings }) => warnings))
-    for (const [at, topic] of topics.entries())
-      await this.#update(connection, topic, stable[at]!.ends)
+    for (const [at, topic] of topics.entries()) await this.#update(connection, topic, stable[at]!)
     const bytes = [...this.#tables.values()].reduce((sum, one) => sum + one.rowGroupBytes, 0)
     await connection.run(`SET memory_limit = '${memoryLimitMb(bytes)}MB'`)
     const start = async (statement: readonly Token[], isLast: boolean) => {
       const copied = withPipesCopied(connection, sql, statement, this.#database.directory)
       const text = (await this.#listing(statement)) ?? (await copied.catch(rethrow(EXIT.failure)))
-      const started = await this.#database.execute(() =>
-        this.#startInRange(connection, text, isLast),
-      )
-      for (const line of isExact ? [] : await copyWarnings(statement)) this.#warnings.add(line)
-      return started
+      const checked = isExact ? text : await withFormulaCheck(connection, text)
+      return this.#database.execute(() => this.#start(connection, checked, isLast))
     }
     for (const one of statements.slice(0, -1)) (await start(one, false)).result.closeSync()
     const started = await start(statements.at(-1)!, true)
-    return printResult(started, format, prefix, (line) => this.#warnings.add(line))
+    return printResult(started, format, prefix, isExact)
       .catch(rethrow(EXIT.failure))
       .finally(() => started.result.closeSync())
   }
@@ -113,7 +109,7 @@ export class Query {
   }
 
   warnings(): string[] {
-    return [...[...this.#tables.values()].flatMap((table) => table.warnings()), ...this.#warnings]
+    return [...this.#tables.values()].flatMap((table) => table.warnings())
   }
 
   /** Returns the SQL for `show tables`, because a topic has a view only if the query reads it. */
@@ -146,26 +142,6 @@ export class Query {
     const unused = this.#options.latest.find((topic) => !named.includes(topic))
     if (unused === undefined) return [...new Set(named)]
     throw new UserError(`--latest names ${unused}, which is not a topic of this query`, EXIT.usage)
-  }
-
-  /** Computes with exact decimals, and again with doubles if those overflow. */
-  async #startInRange(connection: DuckDBConnection, sql: string, isLast: boolean) {
-    const tables = [...this.#tables.values()].filter(({ columns }) => columns?.hasLongDecimals)
-    try {
-      const started = await this.#start(connection, sql, isLast)
-      const { result } = started
-      const mayOverflow =
-        tables.length > 0 && this.#usage.multiplies && result.statementType === SELECT_STATEMENT
-      if (!isLast || !mayOverflow || !(await result.fetchChunk())?.rowCount) return started
-      // Printed rows cannot be taken back, so a long result is first computed without printing it.
-      while ((await result.fetchChunk())?.rowCount);
-      result.closeSync()
-    } catch (error) {
-      const fail = () => rethrow(EXIT.failure)(error)
-      if (tables.length === 0 || !DECIMAL_OVERFLOW.test(messageOf(error))) fail()
-      for (const table of tables) await table.define(connection, this.#range, true).catch(fail)
-    }
-    return this.#start(connection, sql, isLast)
   }
 
   /** Runs a statement, which DuckDB may expand to several. The last stops at its first rows. */
@@ -204,6 +180,7 @@ export class Query {
         prefix: join(this.#database.directory, `topic-${this.#tables.size}-`),
         decoder: await this.#options.decoderOf(topic, this.#usage),
         isLatest: this.#options.latest.includes(topic),
+        allowsInvalid: this.#options.allowsInvalid,
       })
     this.#tables.set(topic, table)
     const range = table.isLatest ? ALL_TIME : this.#range
@@ -239,5 +216,6 @@ const rethrow =
   (cause: unknown): never => {
     if (cause instanceof UserError) throw cause
     const message = messageOf(cause).replace(/^Failed to extract statements: /, '')
-    throw new UserError(message, exitCode, { cause })
+    const hint = DECIMAL_OVERFLOW.test(message) ? OVERFLOW_HINT : ''
+    throw new UserError(message + hint, exitCode, { cause })
   }

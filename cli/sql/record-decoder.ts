@@ -3,7 +3,7 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { messageOf } from '../../base/errors.ts'
-import { counted, nameText } from '../../base/units.ts'
+import { counted } from '../../base/units.ts'
 import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
 import type { ParsedSchema } from '../../libraries/schemas/formats.ts'
 import { type Part, unframe } from '../../libraries/schemas/framing.ts'
@@ -18,10 +18,10 @@ import { InvalidSchemaError } from '../../libraries/schemas/schema.ts'
 import type { Decoded, Found, TopicJson } from '../../libraries/schemas/topic-json.ts'
 import { Typed, written } from '../../libraries/schemas/typed.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
-import { userErrorOf } from '../client/registry.ts'
+import { ForeignRegistryError, userErrorOf } from '../client/registry.ts'
 import type { FieldUsage } from './field-usage.ts'
 import { JsonProjection } from './json-projection.ts'
-import { JsonShape, type Misfit } from './json-shape.ts'
+import { JsonShape } from './json-shape.ts'
 import { converted, fieldType, withImplied } from './schema-fields.ts'
 import { blobText, mergeTypes } from './sql-types.ts'
 
@@ -30,7 +30,6 @@ const INEXACT = /\d[\d.]{15}|\d[eE][+-]?\d{3,}\s*[,}\]]/
 /** Matches a surrogate pair, a lone surrogate, which DuckDB rejects, or any other escape. */
 const ESCAPE = /\\ud[89ab]..\\ud[c-f]..|\\ud[89a-f]..|\\./gi
 const OBJECT_START = /^\s*\{/
-const MISFITS_MAX = 10
 /** If most of a record has to be parsed anyway, this many more are parsed without a projection. */
 const UNPROJECTED_RECORDS = 20
 
@@ -49,10 +48,8 @@ export interface Row {
 export interface SchemaSources {
   readonly key: TopicJson
   readonly value: TopicJson
-  /** If false, the records are read without a registry that cannot be reached. */
+  /** If false, the records are read without a registry that is down or is not the cluster's. */
   readonly isRequired: boolean
-  /** Whether the registry belongs to another cluster, and so must not be used. */
-  isForeign(): Promise<boolean>
 }
 
 /** Text stays as it is, and binary data gets the notation of a BLOB. */
@@ -77,7 +74,7 @@ export class RecordDecoder {
   #fieldless = { count: 0, first: '' }
   #framed = { count: 0, first: '' }
   #unrepresentable = { count: 0, first: '' }
-  #undecodable = { count: 0, first: '' }
+  readonly #undecodable = { key: { count: 0, first: '' }, value: { count: 0, first: '' } }
 
   constructor(sources: SchemaSources | undefined, usage: FieldUsage) {
     this.#sources = sources
@@ -95,11 +92,9 @@ export class RecordDecoder {
     )
   }
 
-  /** Whether leaving out some plain JSON values could change the columns or the warnings. */
+  /** Whether leaving out some plain JSON values could change the columns or the problems. */
   get isMixed(): boolean {
-    return (
-      this.#shape.isMixed || this.#fieldless.count > 0 || this.misfits(this.fields()).length > 0
-    )
+    return this.#shape.isMixed || this.#fieldless.count > 0
   }
 
   /** Forgets the plain JSON values, so that `infer` can be given only some of them again. */
@@ -147,42 +142,36 @@ export class RecordDecoder {
     return all.kind === 'record' ? all.fields : fields
   }
 
-  misfits(fields: ReadonlyMap<string, ValueType>): Misfit[] {
-    const all = [...this.#shape.misfits({ kind: 'record', fields })]
-    return all.filter(({ path }) => path.length > 0 || this.usage.needsAll)
+  /** Describes the values that the columns lack. */
+  losses(): string[] {
+    const { omittedCount } = this.#shape
+    const hasOmitted = omittedCount > 0 && this.usage.needsAll
+    const hasFields = this.fields().size > 0
+    return [
+      ...(hasFields ? described(this.#fieldless, 'whose value is not a JSON object') : []),
+      ...described(this.#undecodable.value, 'whose value the registered schema cannot decode'),
+      ...described(this.#unrepresentable, 'with a time or number that is out of range'),
+      ...(hasOmitted ? [`${counted(omittedCount, 'value')} in fields that have no column`] : []),
+      ...(this.#unresolved !== undefined && this.#declared.size > 1 ? [this.#unresolved] : []),
+    ]
   }
 
-  /** Describes what these columns do not show. */
-  warnings(fields: ReadonlyMap<string, ValueType>): string[] {
-    const misfits = this.misfits(fields).sort((a, b) => b.count - a.count)
-    const lines = misfits.slice(0, MISFITS_MAX).map(({ path, count, problem }) => {
-      const name = path.length === 0 ? '' : ` of ${nameText(path.join('.'))}`
-      return `${counted(count, 'value')}${name} ${problem}`
-    })
-    if (misfits.length > MISFITS_MAX) {
-      lines.push(
-        `${counted(misfits.length - MISFITS_MAX, 'more field')} with values of other types`,
-      )
-    }
-    const note = ({ count, first }: { count: number; first: string }, what: string) => {
-      if (count > 0) lines.push(`${counted(count, 'record')} ${what} (the first at ${first})`)
-    }
-    if (this.fields().size > 0) note(this.#fieldless, 'whose value is not a JSON object')
-    note(this.#undecodable, 'that the registered schema cannot decode')
-    note(this.#unrepresentable, 'with a time or number that is out of range')
-    note(this.#framed, 'that may have a schema, for which --registry is needed')
-    return this.#unresolved === undefined ? lines : [...lines, this.#unresolved]
+  /** Describes the keys and values that are shown as bytes, although they may have a schema. */
+  warnings(): string[] {
+    return [
+      ...described(this.#undecodable.key, 'whose key the registered schema cannot decode'),
+      ...described(this.#framed, 'that may have a schema, for which --registry is needed'),
+    ]
   }
 
   /** Resolves to undefined if the records have to be read without the registry from now on. */
   async #fromRegistry<T>(request: Promise<T>): Promise<T | undefined> {
-    const { isForeign, isRequired } = this.#sources!
+    const { isRequired } = this.#sources!
     try {
-      const result = await request
-      if (!(await isForeign())) return result
+      return await request
     } catch (error) {
-      const isUnreachable = error instanceof RegistryError && error.code === UNAVAILABLE
-      if (!isUnreachable || isRequired) throw userErrorOf(error)
+      const isDown = error instanceof RegistryError && error.code === UNAVAILABLE
+      if (isRequired || !(isDown || error instanceof ForeignRegistryError)) throw userErrorOf(error)
     }
     this.#sources = undefined
     return undefined
@@ -234,8 +223,8 @@ export class RecordDecoder {
     try {
       return found.decode()
     } catch (error) {
-      if (this.#undecodable.count++ > 0) return undefined
-      this.#undecodable.first = `${placeOf(record)}, in its ${part}: ${messageOf(error)}`
+      const tally = this.#undecodable[part]
+      if (tally.count++ === 0) tally.first = `${placeOf(record)}: ${messageOf(error)}`
       return undefined
     }
   }
@@ -251,6 +240,9 @@ export class RecordDecoder {
     return declared
   }
 }
+
+const described = ({ count, first }: { count: number; first: string }, what: string): string[] =>
+  count === 0 ? [] : [`${counted(count, 'record')} ${what} (the first at ${first})`]
 
 const placeOf = ({ partition, offset }: Place) => `partition ${partition} offset ${offset}`
 

@@ -1,10 +1,12 @@
 /** Prints the result of a query, a chunk of rows at a time, so that its size does not matter. */
 import type { DuckDBDataChunk, DuckDBResult, DuckDBType, DuckDBValue } from '@duckdb/node-api'
+import { UserError } from '../../base/errors.ts'
+import { nameText } from '../../base/units.ts'
 import { exactNumber, isObject, parseJson, printJson } from '../../libraries/schemas/json-text.ts'
 import { escaped, type Format, writeData } from '../output.ts'
-import { isFormula } from './formulas.ts'
+import { FORMULA_PROBLEM, isFormula } from './formulas.ts'
 
-export type ResultFormat = Format | 'csv' | 'exact-csv'
+export type ResultFormat = Format | 'csv'
 
 /** Most of a statement's work, and so most errors, come before its first chunk. */
 export interface StartedResult {
@@ -23,23 +25,23 @@ export async function printResult(
   { result, firstChunk }: StartedResult,
   format: ResultFormat,
   prefix: string,
-  warn: (line: string) => void,
+  isExact: boolean,
 ): Promise<boolean> {
   const types = result.columnTypes()
-  const guarded = <T>(value: T) => {
-    if (format !== 'csv' || typeof value !== 'string' || !isFormula(value)) return value
-    warn("warning: text that a spreadsheet would run now starts with '; --exact leaves it as it is")
-    return `'${value}`
+  const names = result.deduplicatedColumnNames()
+  const guarded = <T>(value: T, at: number) => {
+    if (format !== 'csv' || isExact || typeof value !== 'string' || !isFormula(value)) return value
+    throw new UserError(`column ${nameText(names[at]!)} ${FORMULA_PROBLEM}`)
   }
   const isText = types.map((type) => !/^(FLOAT|DOUBLE|INTERVAL|DATE|TIME)/.test(String(type)))
-  const printer = printerOf(result.deduplicatedColumnNames().map(guarded), format)
+  const printer = printerOf(names.map(guarded), format, isExact)
   if (prefix !== '') process.stdout.write(prefix)
   let count = 0
   for (let chunk = firstChunk; ; chunk = await result.fetchChunk()) {
     const rows = (chunk?.getRows() ?? []).map((row) =>
       row.map((value, at) => {
         const cell = plain(value, types[at]!)
-        return isText[at] ? guarded(cell) : cell
+        return isText[at] ? guarded(cell, at) : cell
       }),
     )
     const isFirst = count === 0
@@ -94,11 +96,11 @@ function shortestFloat(value: number): number {
 
 const textOf = (value: unknown): string => (typeof value === 'string' ? value : printJson(value))
 
-function printerOf(names: readonly string[], format: ResultFormat): Printer {
+function printerOf(names: readonly string[], format: ResultFormat, isExact: boolean): Printer {
   if (format === 'text' || format === 'wide') return tablePrinter(names)
-  if (format === 'csv' || format === 'exact-csv') {
+  if (format === 'csv') {
     const line = (row: readonly unknown[]) =>
-      `${row.map((one) => csvCell(one, format)).join(',')}\n`
+      `${row.map((one) => csvCell(one, isExact)).join(',')}\n`
     return (rows, isFirst) => (isFirst ? [names, ...rows] : rows).map(line).join('')
   }
   const pairsOf = (row: readonly unknown[], separator: string) =>
@@ -114,11 +116,11 @@ function printerOf(names: readonly string[], format: ResultFormat): Printer {
 }
 
 /** NULL is an empty cell, and an empty string has quotes, as in PostgreSQL and DuckDB. */
-function csvCell(value: unknown, format: ResultFormat): string {
+function csvCell(value: unknown, isExact: boolean): string {
   if (value === null) return ''
   const text = textOf(value)
   // A spreadsheet may also split unquoted text at semicolons and tabs.
-  const isUnsafe = format === 'csv' && /[;\t]/.test(text) && text.split(/[;\t]/).some(isFormula)
+  const isUnsafe = !isExact && /[;\t]/.test(text) && text.split(/[;\t]/).some(isFormula)
   return isUnsafe || /^$|[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text
 }
 

@@ -107,27 +107,31 @@ describe('cli/sql', () => {
     }
   })
 
-  it('infers types from all records, and reports those that do not fit', async () => {
+  it('infers types from all records, and fails for those that do not fit', async () => {
     const early = Array.from({ length: 3000 }, (_, at) => ({ value: `{"n":${at % 2}}` }))
-    const late = ['{"n":0.25,"tags":["a"],\n"geo":{"x":1}}', '{"n":"many"}', 'no JSON', null]
+    const late = ['{"n":0.25,"tags":["a"],\n"geo":{"x":1}}', '{"n":"500"}', 'no JSON', null]
     await fill('drift', [...early, ...late.map((value) => ({ value }))])
     const query =
       'select sum(n) n, max(tags) t, max(geo.x) x, count(*) c, count(_value) v from drift'
-    const { out, err } = await run('-o', 'ndjson', query)
-    assert.equal(out, '{"n":1500.25,"t":["a"],"x":1,"c":3004,"v":3003}\n')
-    assert.match(err, /1 value of n not of type number.*\n.*1 record whose value .* offset 3002/)
+    const failed = await run(query)
+    assert.deepEqual([failed.code, failed.out], [1, ''])
+    assert.match(failed.err, /offset 3002.*--allow-invalid.*\n.* n::double/)
+    const cast = query.replace('(n)', '(n::double)')
+    const { out } = await run('-o', 'ndjson', '--allow-invalid', cast)
+    assert.equal(out, '{"n":2000.25,"t":["a"],"x":1,"c":3004,"v":3003}\n')
   })
 
-  it('gives NULL for a value of another kind at any depth, and converts none', async () => {
+  it('keeps values of several kinds exact at any depth', async () => {
     const odd = ['true', '"0x10"', '"1e99"', '[1]', '{}']
     const values = [...odd, ...Array(6).fill('12345678901234567.25')]
     await fill(
       'mixed',
       values.map((n) => ({ value: `{"n":${n},"o":{"l":[${n}],"__p":1}}` })),
     )
-    const { out, err } = await run('-o', 'csv', 'select sum(n) n, sum(o.l[1]) l from mixed')
-    assert.equal(out, 'n,l\n74074073407407403.50,74074073407407403.50\n')
-    assert.match(err, /5 values of n not.*\n.*5 values of o.l.\* not/)
+    const { out } = await run('-o', 'ndjson', 'select n, o.l from mixed')
+    assert.equal(out, values.map((n) => `{"n":${n},"l":[${n}]}\n`).join(''))
+    const sum = 'select sum(o.l[1]::decimal(38, 2)) l from mixed where _offset > 4'
+    assert.equal((await run('-o', 'csv', sum)).out, 'l\n74074073407407403.50\n')
   })
 
   it('keeps objects whose keys are data as JSON, with exact numbers', async () => {
@@ -177,7 +181,7 @@ describe('cli/sql', () => {
       'ndjson',
       "select columns('^c') from numbers order by _offset",
     )
-    assert.match(err, /^warning: numbers: 300 values of c7 kept as text[^\n]*\n$/)
+    assert.equal(err, '')
     const found = out
       .trim()
       .split('\n')
@@ -196,7 +200,8 @@ describe('cli/sql', () => {
     await fill('odd.names', [{ key, value, headers: { h: 'one\ntwo' }, timestampMs: 1500 }])
     await fill('odd.names', [{ value: '{"id":"\\ud800","":1,"\\u0000":2,"ID":"x"}', partition: 1 }])
     const query = 'select * replace (hex(_key::blob) as _key) from "odd.names" order by _partition'
-    const [first, second] = await rows(query)
+    assert.match((await run(query)).err, /2 values in fields that have no column/)
+    const [first, second] = await rows('--allow-invalid', query)
     assert.deepEqual(
       Object.values(first)
         .filter((one) => one !== null)
@@ -208,7 +213,7 @@ describe('cli/sql', () => {
       ['00FF5C', { h: 'one\ntwo' }, value],
     )
     assert.deepEqual([first._time, second.id_], ['1970-01-01 00:00:01.5+00', '\ufffd'])
-    assert.doesNotMatch((await run(query)).out, /[^\P{Cc}\n]|\u202e/u)
+    assert.doesNotMatch((await run('--allow-invalid', query)).out, /[^\P{Cc}\n]|\u202e/u)
   })
 
   it('gives the types of registered schemas, also across versions', async () => {
@@ -231,8 +236,9 @@ describe('cli/sql', () => {
     assert.deepEqual(await rows(query), [row, row])
     await fill('paid', [{ value: '{"price":"n/a","at":5}' }])
     const mixed = await run('-o', 'csv', 'select count(price) p, typeof(max("at")) t from paid')
-    assert.equal(mixed.out, 'p,t\n2,TIMESTAMP WITH TIME ZONE\n')
-    assert.match(mixed.err, /1 value of price not.*\n.*1 value of at not/)
+    assert.deepEqual([mixed.code, mixed.out], [1, ''])
+    assert.match(mixed.err, /at has values of several types/)
+    assert.deepEqual(await rows('select price from paid where _offset = 2'), [{ price: 'n/a' }])
 
     const schema =
       'syntax = "proto3"; message V { uint64 user_id = 1; repeated sint32 n = 2; bool b = 3; }'
@@ -302,7 +308,7 @@ describe('cli/sql', () => {
     await send(2, async () => {})
     await assert.rejects(send(4, () => Promise.reject(new Error('abort'))))
     const file = join(folder, 'ledger.parquet')
-    await send(8, () => rows(`copy (from ledger) to '${file}'`))
+    await rows(`copy (from ledger) to '${file}'`)
     assert.deepEqual(await rows(`select sum(n) n from '${file}'`), [{ n: 3 }])
     rmSync(file)
     assert.equal((await run('from missing')).code, 4)
@@ -310,37 +316,39 @@ describe('cli/sql', () => {
     assert.deepEqual(await client.admin.listGroups(), [])
   })
 
-  it('warns if an open transaction hides records, as consume does', async () => {
+  it('waits for an open transaction that hides records, as consume does', async () => {
     await fill('held', [{ value: '1' }])
-    const consume = [
-      'consume',
-      'held',
-      '--from-beginning',
-      '-e',
-      '--isolation-level=read_committed',
-    ]
-    await client.transactional('holder').transaction(async (tx) => {
+    const consume = ['consume', 'held', '--from-beginning', '-e']
+    let readers: ReturnType<typeof start>[] = []
+    const aborted = client.transactional('holder').transaction(async (tx) => {
       await tx.send(raw('held'), { value: Buffer.from('2'), partition: 0 })
       await fill('held', [{ value: '3' }])
-      assert.match((await run('select count(*) from held')).err, /open transaction/)
-      assert.match((await start(...consume).done).err, /open transaction/)
+      readers = [start('sql', '-o', 'csv', 'select _value from held'), start(...consume)]
+      await until('both wait', () => readers.every(({ output }) => /transaction/.test(output.err)))
       assert.equal((await start(...consume, '-p', '1').done).err, '')
+      throw new Error('abort')
     })
+    await assert.rejects(aborted, /abort/)
+    const outputs = await Promise.all(readers.map(async ({ done }) => (await done).out))
+    assert.deepEqual(outputs, ['_value\n1\n3\n', '1\n3\n'])
   })
 
-  it('protects text in CSV from spreadsheets, and warns of an exact COPY', async () => {
-    const query = `select '=1+1' "@a()", -1 b, '-2.5' c, '-2+3' d, '-inf'::double e`
-    const exact = '@a(),b,c,d,e\n=1+1,-1,-2.5,-2+3,-Infinity\n'
-    const { out, err } = await run('-o', 'csv', query)
-    assert.deepEqual([out, /--exact/.test(err)], [exact.replace(/@|=|-2\+/g, "'$&"), true])
-    assert.deepEqual(await run('-o', 'csv', '--exact', query), { code: 0, out: exact, err: '' })
-    const files = ['formula', 'number'].map((name) => join(folder, `${name}.csv`))
-    const copied = await run(
-      `copy (select '=1' a) to '${files[0]}'; copy (select -1 a) to '${files[1]}'`,
-    )
-    assert.match(copied.err, /^warning: \S+formula.csv .*\n$/)
-    assert.equal(readFileSync(files[0]!, 'utf8'), 'a\n=1\n')
-    for (const file of files) rmSync(file)
+  it('writes a formula to CSV only with --exact, and changes no value', async () => {
+    const file = join(folder, 'formula.csv')
+    for (const [cell, text] of [
+      ["'+1 555-0100' a", 'a\n+1 555-0100\n'],
+      ['1 "@a()"', '@a()\n1\n'],
+    ] as const) {
+      for (const query of [`select ${cell}`, `copy (select ${cell}) to '${file}'`]) {
+        const { code, out, err } = await run('-o', 'csv', query)
+        assert.deepEqual([code, out, /--exact/.test(err), readdirSync(folder)], [1, '', true, []])
+        const exact = await run('-o', 'csv', '--exact', query)
+        assert.equal(query.includes(file) ? readFileSync(file, 'utf8') : exact.out, text)
+        rmSync(file, { force: true })
+      }
+    }
+    const { out } = await run('-o', 'csv', "select -1 b, '-2.5' c, '-inf'::double e")
+    assert.equal(out, 'b,c,e\n-1,-2.5,-Infinity\n')
   })
 
   it('quotes a formula after a semicolon or a tab, where a spreadsheet may split', async () => {
@@ -361,7 +369,7 @@ describe('cli/sql', () => {
     assert.match((await run('-- nothing\n;')).err, /is empty/)
   })
 
-  it('multiplies with doubles only if exact decimals overflow, even in a late row', async () => {
+  it('fails if exact decimals overflow, and shows the cast to doubles', async () => {
     const values = [0.1 + 0.2, ...Array(5000).fill(0.5), 1000]
     await fill(
       'prices',
@@ -369,12 +377,13 @@ describe('cli/sql', () => {
     )
     const sum = await run('-o', 'csv', 'select sum(price * 2) s from prices')
     assert.deepEqual(sum, { code: 0, out: 's\n7000.60000000000000008\n', err: '' })
-    const { out, err } = await run('-o', 'csv', 'select price * rate from prices')
+    const { code, err } = await run('select price * rate from prices')
+    assert.deepEqual([code, /price::double/.test(err)], [1, true])
+    const { out } = await run('-o', 'csv', 'select price::double * rate::double from prices')
     assert.deepEqual(
       out.trim().split('\n').slice(1).map(Number),
       values.map((one) => one * one),
     )
-    assert.match(err, /price is read as DOUBLE/)
   })
 
   it('gives each record the names and defaults of all versions', async () => {

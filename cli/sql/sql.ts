@@ -9,19 +9,13 @@ import { schemaFileText } from '../../libraries/schemas/file-text.ts'
 import type { MapEntries } from '../../libraries/schemas/schema.ts'
 import { TopicJson } from '../../libraries/schemas/topic-json.ts'
 import {
-  isForeignRegistry,
+  DEFAULT_URLS,
   mapEntriesOption,
   type RegistryOptions,
   registryOption,
   withRegistry,
 } from '../client/registry.ts'
-import {
-  addressesOf,
-  EXIT,
-  type SharedOptions,
-  withCluster,
-  withSharedOptions,
-} from '../client/session.ts'
+import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import {
   checkedRange,
   parseDuration,
@@ -39,13 +33,13 @@ interface SqlOptions extends SharedOptions, RegistryOptions, TimeOptions {
   readonly latest?: readonly string[]
   readonly file?: string
   readonly exact?: boolean
+  readonly allowInvalid?: boolean
   readonly watch?: string
   readonly mapEntries?: MapEntries
 }
 
 const WATCH_MS = { least: 100, most: 86_400_000 }
 const CLEAR_SCREEN = '\x1b[H\x1b[J'
-const LOOPBACK = /^(localhost|127\.[\d.]+|\[::1\]):/
 
 export function addSqlCommand(program: Command): void {
   const command = program.command('sql [query]').description('Run an SQL query over topics')
@@ -54,7 +48,8 @@ export function addSqlCommand(program: Command): void {
   command.parseOptions = (words) => parseOptions(words.map((one) => one.replace(/^--.*\n/, ' $&')))
   withSharedOptions(command, 'text, json, yaml, ndjson or csv')
     .option('-f, --file <path>', 'Read the query from this file (default: standard input)')
-    .option('--exact', 'Write text to CSV unchanged, even if a spreadsheet would run it')
+    .option('--exact', 'Write text to CSV even if a spreadsheet would run it as a formula')
+    .option('--allow-invalid', 'Use NULL for the fields that cannot be read from a record')
     .addOption(sinceOption())
     .addOption(untilOption())
     .option(
@@ -70,7 +65,7 @@ export function addSqlCommand(program: Command): void {
     .addOption(registryOption())
     .action(async (given: string | undefined, options: SqlOptions) => {
       const sql = await queryText(given, options.file)
-      await withCluster({ ...options, output: 'text' }, (cluster) => runSql(cluster, sql, command))
+      await withCluster({ ...options, output: 'text' }, (cluster) => runSql(cluster, sql, options))
     })
 }
 
@@ -93,27 +88,19 @@ async function queryText(given: string | undefined, file: string | undefined): P
   }
 }
 
-async function runSql(cluster: Cluster, sql: string, command: Command) {
-  const options = command.opts<SqlOptions>()
-  const hasRegistry = command.getOptionValueSource('registry') !== 'default'
+async function runSql(cluster: Cluster, sql: string, options: SqlOptions) {
   const { clock } = cluster
-  const csv = options.exact ? 'exact-csv' : 'csv'
-  const format = options.output === 'csv' ? csv : formatOf(options.output)
+  const format = options.output === 'csv' ? 'csv' : formatOf(options.output)
   const everyMs = options.watch === undefined ? undefined : intervalOf(options.watch)
   checkedRange(options, clock.nowMs())
-  let verdict: Promise<boolean> | undefined
-  const isForeign = () => {
-    verdict ??= isForeignRegistry(cluster, command)
-    return verdict
-  }
   const query = new Query(cluster, new Database(), {
     sql: withBoundedRowGroups(sql),
     format,
     latest: options.latest ?? [],
     isRepeated: everyMs !== undefined,
     isExact: options.exact === true,
-    decoderOf: async (topic, usage) =>
-      new RecordDecoder(await sourcesOf(topic, options, hasRegistry, isForeign), usage),
+    allowsInvalid: options.allowInvalid === true,
+    decoderOf: async (topic, usage) => new RecordDecoder(await sourcesOf(topic, options), usage),
   })
   const isRedrawn = everyMs !== undefined && process.stdout.isTTY
   let shown: readonly string[] = []
@@ -149,20 +136,11 @@ function intervalOf(text: string): number {
   throw new UserError(`--watch must be a duration from 100ms to 1d, not '${text}'`, EXIT.usage)
 }
 
-/** The default registry is local, so its IDs mean nothing for the records of a remote cluster. */
-async function sourcesOf(
-  topic: string,
-  options: SqlOptions,
-  isRequired: boolean,
-  isForeign: () => Promise<boolean>,
-) {
-  if (!isRequired && !addressesOf(options.bootstrap).every((one) => LOOPBACK.test(one))) {
-    return undefined
-  }
+function sourcesOf(topic: string, options: SqlOptions) {
   return withRegistry(options, async (client) => {
     const catalog = new Catalog(client)
     const key = new TopicJson(catalog, topic, 'key', { ...options, omitsIds: true })
     const value = new TopicJson(catalog, topic, 'value', { ...options, omitsIds: true })
-    return { key, value, isRequired, isForeign }
+    return { key, value, isRequired: options.registry !== DEFAULT_URLS }
   })
 }

@@ -15,7 +15,6 @@ import {
 } from '../../libraries/client/fetched-batches.ts'
 import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { isWithin, type TimeRange } from '../client/time-range.ts'
-import { printStatus } from '../output.ts'
 import type { TopicTable } from './topic-table.ts'
 
 const SAMPLE_RECORDS = 1000
@@ -96,8 +95,9 @@ function fetcherOf(cluster: Cluster): Fetcher {
     onReset({ topic, partition, fromOffset, toOffset }) {
       const place = `${topic}-${partition}`
       if (toOffset < fromOffset) throw new UserError(`${place} was truncated or created again`)
-      printStatus(
-        `warning: offsets ${fromOffset} to ${toOffset - 1} of ${place} were deleted meanwhile`,
+      throw new UserError(
+        `offsets ${fromOffset} to ${toOffset - 1} of ${place} were deleted before the query had ` +
+          'read them; run it again, or select newer records with --since',
       )
     },
   })

@@ -29,13 +29,16 @@ describe('cli/sql/topic-table', () => {
     rmSync(folder, { recursive: true })
   })
 
-  async function newTable(sql = 'select n, rare from t'): Promise<TopicTable> {
+  async function newTable(
+    sql = 'select n, rare from t',
+    allowsInvalid = true,
+  ): Promise<TopicTable> {
     const prefix = join(folder, `${tableCount++}-`)
     const decoder = new RecordDecoder(
       undefined,
       await FieldUsage.of(connection, sql, await tokensOf(connection, sql)),
     )
-    return new TopicTable({ topic: 't', prefix, decoder, isLatest: false })
+    return new TopicTable({ topic: 't', prefix, decoder, isLatest: false, allowsInvalid })
   }
   function recordAt(offset: number, text: string | null): ConsumedRecord {
     const place = { topic: 't', partition: 0, offset, timestampMs: offset }
@@ -48,9 +51,10 @@ describe('cli/sql/topic-table', () => {
     return { rows, warnings: table.warnings() }
   }
 
-  async function query(sql: string, documents: readonly object[]) {
-    const table = await newTable(sql)
-    await table.append(documents.map((one, at) => recordAt(at, JSON.stringify(one))))
+  async function query(sql: string, documents: readonly (object | string)[]) {
+    const table = await newTable(sql, false)
+    const textOf = (one: unknown) => (typeof one === 'string' ? one : JSON.stringify(one))
+    await table.append(documents.map((one, at) => recordAt(at, textOf(one))))
     return resultOf(table, ALL_TIME, sql)
   }
   const filler = (count: number) =>
@@ -111,29 +115,18 @@ describe('cli/sql/topic-table', () => {
     }
   })
 
-  it('keeps the JSON of a wide column for indexes and JSON operators', async () => {
-    const o = { ...filler(501), n: 1, s: 'a', tags: ['p', 'q'] }
-    const documents = [{ o, l: [o, { n: 2 }] }, { o: { n: 2 } }]
-    const file = join(folder, 'wide.json')
-    writeFileSync(file, JSON.stringify(documents))
-    const peer = `with t as (from read_json('${file}', columns = {o: 'JSON', l: 'JSON'}))`
-    for (const sql of [
-      "select l[0].n::int, l[1]->>'n', o.tags[0] from t",
-      "select o['tags'][1], coalesce(l, '[]')[1].n from t",
-      'select x[0], y[1] from (select l, o.tags y from t) s(x)',
-      "select o.n::int, o.s->>'$' from t",
-      'select o.n::int, o.s::json from t',
-      'select o.n::int, len(json_keys(o)) from t',
-      `select o.s = '"a"' from t`,
-      `select o.s like '"a%' from t`,
-    ]) {
-      const expected = (await connection.runAndReadAll(`${peer} ${sql}`)).getRowsJson()
-      const { rows, warnings } = await query(sql, documents)
-      assert.deepEqual(rows, expected, sql)
-      if (sql.includes('[')) assert.match(`${warnings}`, /start at 0/, sql)
+  it('gives the same answer for indexes and JSON operators at any width', async () => {
+    const documentsOf = (width: number) => {
+      const o = { ...filler(width), n: 1, s: '{"a":2}', tags: ['p', 'q'] }
+      return [{ o, l: [o, { n: 2 }] }]
     }
-    const typed = await query("select split(o.s, '/')[1], o.tags->>0 from t limit 1", documents)
-    assert.deepEqual(typed.rows, [['a', 'p']])
+    for (const sql of [
+      "select l[1].n, l[2]->>'n', o.tags[1] from t",
+      "select o['tags'][2], o.tags->>0, l->1->>'n' from t",
+      "select o.n, o.s->>'a', o->>'n' from t",
+    ]) {
+      assert.deepEqual(await query(sql, documentsOf(501)), await query(sql, documentsOf(1)), sql)
+    }
   })
 
   it('gives NULL and a warning for a member that no record has', async () => {
@@ -153,24 +146,84 @@ describe('cli/sql/topic-table', () => {
     }
   })
 
-  it('warns of comparing a member of JSON that a subquery passes on', async () => {
-    const documents = [9, 10].map((n) => ({ o: { ...filler(501), n, p: { n } } }))
-    for (const column of ['o.n', 'o.p.n', 't.o.n', 'o.n as n', 'o.n::int as n']) {
-      for (const result of ['max(n)', 'first(n order by n desc)']) {
-        const sql = `select ${result} from (select ${column}, o->>'x1' from t)`
-        const { rows, warnings } = await query(sql, documents)
-        assert.equal(/o is JSON/.test(`${warnings}`), `${rows}` !== '10', sql)
+  it('computes with values of several types only after a cast, which the error shows', async () => {
+    const random = new SimRandom(SEED)
+    const places: [string, (n: unknown) => object][] = [
+      ['n', (n) => ({ n })],
+      ['o.n', (n) => ({ o: { n } })],
+      ['l[1]', (n) => ({ l: [n] })],
+    ]
+    const queries = [
+      'select sum(X)::int from t',
+      'select max(X)::int from t',
+      'select count(*) from t where X > 9',
+      'select _offset from t order by X desc, _offset',
+      'select sum(n)::int from (select X as n from t)',
+      'select sum(X)::int as n from t order by n',
+      'with c as (select X as n from t) select max(c.n)::int from (from c) c, range(1)',
+    ]
+    for (const [field, documentOf] of places) {
+      const numbers = [9, 10, 500, random.below(1000)]
+      const mixed = numbers.map((n, at) => (at === 2 || (at > 0 && random.below(2)) ? `${n}` : n))
+      for (const template of queries) {
+        const sql = template.replace('X', field)
+        const { message } = await query(sql, mixed.map(documentOf)).then(
+          () => assert.fail(sql),
+          (error: Error) => error,
+        )
+        const cast = /write (\S+::decimal\(.*?\))/.exec(message)![1]!
+        assert.deepEqual(
+          await query(template.replace('X', cast), mixed.map(documentOf)),
+          await query(sql, numbers.map(documentOf)),
+          `seed ${SEED}: ${sql}`,
+        )
       }
     }
   })
 
-  it('warns if values are compared as text', async () => {
-    const documents = ['9.50', '20.00', 100].map((price) => ({ price, o: filler(1100) }))
-    assert.match(
-      `${(await query('select max(price) from t', documents)).warnings}`,
-      /1 value of price/,
-    )
-    assert.match(`${(await query('from t where o.x9 > o.x10', documents)).warnings}`, /o is JSON/)
+  it('runs a query that only passes on values of several types, and changes none', async () => {
+    const documents = [10, '10', true].map((n) => ({ n, m: 1, l: [n] }))
+    await connection.run('create or replace table peer as select 10 n')
+    for (const [sql, rows] of [
+      ['select n from t', [['10'], ['"10"'], ['true']]],
+      ['select sum(m), count(n), sum(len(l)) from t', [['3', '3', '3']]],
+      ['select max(n) from (select * replace (n::int as n) from t)', [[10]]],
+      ['select count(*) from t join peer p on t.n::int = p.n', [['2']]],
+      ['select count(*) from (select n::int n from t) join peer using (n)', [['2']]],
+    ] as const) {
+      assert.deepEqual(await query(sql, documents), { rows, warnings: [] })
+    }
+    for (const sql of [
+      'select max(n) from (select * replace (coalesce(n, m) as n) from t)',
+      "select count(*) from t join (select '10' n) using (n)",
+      'select max(t.n) from t, (select 1 n) s',
+      'pivot t on m using sum(n)',
+      'from t order by 1',
+    ]) {
+      await assert.rejects(query(sql, documents), /n has values of several types/, sql)
+    }
+  })
+
+  it('does not order the numbers of a JSON column as text', async () => {
+    const documents = [9, 10].map((n) => ({ o: { ...filler(1100), x9: n } }))
+    await assert.rejects(query('from t order by o.x9', documents), /write o\.x9::decimal/)
+    const { rows } = await query('select _offset, * from t order by o.x9::double', documents)
+    assert.equal(rows[0]![0], '0')
+    await assert.rejects(query('select max(n) from t', [`{"n":${'9'.repeat(40)}}`]), /n::double/)
+  })
+
+  it('fails for a broken record only if the query uses fields', async () => {
+    const documents = ['{"n":1}', '{"n":2']
+    for (const sql of ['select sum(n) from t', 'from t'])
+      await assert.rejects(query(sql, documents), /offset 1.*--allow-invalid/)
+    for (const sql of ['select count(*), max(_value) from t', 'describe t'])
+      assert.deepEqual((await query(sql, documents)).warnings, [])
+  })
+
+  it('does not take two spellings of a name for one field', async () => {
+    const documents = [{ n: 1, N: 2 }]
+    await assert.rejects(query('select n, N from t', documents), /has the column N_/)
+    assert.deepEqual((await query('select n, N_ from t', documents)).rows, [['1', '2']])
   })
 
   it('compares a field that is always null with anything', async () => {

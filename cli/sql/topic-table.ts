@@ -39,6 +39,8 @@ export interface TopicTableOptions {
   readonly decoder: RecordDecoder
   /** Whether the table has only the newest record of each key. */
   readonly isLatest: boolean
+  /** Whether the fields that cannot be read from a record are NULL, instead of an error. */
+  readonly allowsInvalid?: boolean
 }
 
 export class TopicTable {
@@ -49,8 +51,8 @@ export class TopicTable {
   readonly positions = new Map<number, number>()
   /** The columns to use while no record in the range has fields. */
   usualFields: ReadonlyMap<string, ValueType> | undefined
-  /** The columns of the view. */
-  columns: ColumnTypes | undefined
+  #warnings: string[] = []
+  readonly #allowsInvalid: boolean
   readonly #prefix: string
   readonly #staged = new StagedLines()
   #files: StagedFile[] = []
@@ -64,11 +66,12 @@ export class TopicTable {
   /** The columns that the query names. They stay when their last value has left the table. */
   readonly #namedFields = new Map<string, ValueType>()
 
-  constructor({ topic, prefix, decoder, isLatest }: TopicTableOptions) {
+  constructor({ topic, prefix, decoder, isLatest, allowsInvalid = false }: TopicTableOptions) {
     this.topic = topic
     this.isLatest = isLatest
     this.decoder = decoder
     this.#prefix = prefix
+    this.#allowsInvalid = allowsInvalid
     this.#write(Number.NEGATIVE_INFINITY)
   }
 
@@ -114,18 +117,12 @@ export class TopicTable {
   }
 
   warnings(): string[] {
-    const { types = new Map(), warnings = [] } = this.columns ?? {}
-    return [...this.decoder.warnings(types), ...warnings].map(
-      (line) => `warning: ${this.topic}: ${line}`,
-    )
+    const lines = [...this.decoder.warnings(), ...this.#warnings]
+    return lines.map((line) => `warning: ${this.topic}: ${line}`)
   }
 
-  /** Creates the view. `isApproximate` replaces long decimals by doubles. */
-  async define(
-    connection: DuckDBConnection,
-    queried: TimeRange,
-    isApproximate = false,
-  ): Promise<void> {
+  /** Creates the view. Throws UserError if the query would give a wrong result with it. */
+  async define(connection: DuckDBConnection, queried: TimeRange): Promise<void> {
     const range = this.isLatest ? ALL_TIME : queried
     const rows = this.#rows(range)
     const { usage } = this.decoder
@@ -142,10 +139,9 @@ export class TopicTable {
     for (const [name, type] of this.#namedFields) {
       if ((fields.get(name)?.kind ?? 'unknown') === 'unknown') fields.set(name, type)
     }
-    this.columns = new ColumnTypes(fields, usage, isApproximate)
-    const misfits = this.decoder.misfits(this.columns.types).filter((one) => one.isRejected)
-    const mixed = new Set(misfits.map(({ path }) => path[0]))
-    const { structs, columns } = fieldColumns(this.columns, mixed, usage)
+    const types = new ColumnTypes(this.topic, fields, usage)
+    this.#check(types)
+    const { structs, columns } = fieldColumns(types, usage)
     const own = [
       `${textIn('k')} AS _key`,
       'make_timestamptz(CASE WHEN t BETWEEN 0 AND 9e15 THEN t * 1000 END) AS _time',
@@ -157,6 +153,20 @@ export class TopicTable {
     await connection.run(`CREATE OR REPLACE VIEW ${identifier(this.topic)} AS
       SELECT ${[...columns, ...own].join(', ')}
       FROM (SELECT *, ${structs.join(', ')} FROM (SELECT *, ${FIELDS} AS j FROM ${rows}))`)
+  }
+
+  #check({ types, errors, warnings }: ColumnTypes): void {
+    const { usage } = this.decoder
+    const isNamed = [...types.keys()].some((name) => usage.named.has(name))
+    const usesFields = !usage.onlyDescribes && (usage.needsAll || isNamed)
+    // Records that cannot be decoded explain why a topic has no columns.
+    const losses = usesFields || this.lacksFields ? this.decoder.losses() : []
+    const isFatal = usesFields && losses.length > 0 && !this.#allowsInvalid
+    this.#warnings = isFatal ? warnings : [...losses, ...warnings]
+    const advice = 'find the originals in _value, or pass --allow-invalid to go on without them'
+    const lines = isFatal ? [`${losses.join(', and ')}; ${advice}`, ...errors] : errors
+    if (lines.length === 0) return
+    throw new UserError(lines.map((line) => `${this.topic}: ${line}`).join('\n'))
   }
 
   /** Records that were replaced or are outside the range must not decide the types. */

@@ -109,7 +109,6 @@ async function move(
   await follow(cluster, { topic, index }, options.wait === true)
 }
 
-/** A script is warned but not stopped, because it has no way to respond. */
 async function confirmFewer(
   cluster: Cluster,
   { topic, index }: TopicPartition,
@@ -122,11 +121,8 @@ async function confirmFewer(
   const moving = (await movesOf(cluster, topic)).find(({ partition }) => partition === index)
   const count = present.length - (moving?.removing.length ?? 0)
   if (count <= replicas.length) return
-  printStatus(
-    `warning: this lowers the replication factor of ${topic}:${index} from ${count} to ` +
-      `${replicas.length}, and deletes the other copies`,
-  )
-  await ask('lower the replication factor?', yes === true || process.stdin.isTTY !== true)
+  const change = `of ${topic}:${index} from ${count} to ${replicas.length}`
+  await ask(`lower the replication factor ${change}, and delete the other copies?`, yes === true)
 }
 
 /** Prints what a reassignment is waiting for and, with `isWaiting`, follows it to the end. */

@@ -65,13 +65,13 @@ export function addRoleCommands(program: Command): void {
       const found = await findAcls(remoteRequests(cluster), filters)
       const members = new Set(found.map(({ principal }) => principal))
       const removed = users.filter((user) => members.has(`User:${user}`))
-      if (found.length === 0) {
-        throw new UserError(`role ${role} has no member named ${users.join(' or ')}`, EXIT.notFound)
+      if (found.length > 0) {
+        await removeAcls(remoteRequests(cluster), filters)
+        printStatus(`removed from role ${role}: ${removed.join(', ')}`)
       }
-      await removeAcls(remoteRequests(cluster), filters)
-      printStatus(`removed from role ${role}: ${removed.join(', ')}`)
       const others = users.filter((user) => !members.has(`User:${user}`))
-      if (others.length > 0) printStatus(`warning: not found in role ${role}: ${others.join(', ')}`)
+      if (others.length === 0) return
+      throw new UserError(`role ${role} has no member named ${others.join(' or ')}`, EXIT.notFound)
     }),
   )
   withSharedOptions(

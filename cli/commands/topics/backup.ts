@@ -12,6 +12,7 @@ import {
 } from '../../../libraries/client/admin/backups.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { topicOfWarning } from '../../../node/backup/catalog.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
 import { type Format, isText, print, printResult, printRows, printStatus } from '../../output.ts'
@@ -97,6 +98,10 @@ async function create(cluster: Cluster, format: Format, full: boolean | undefine
   const contents = `${counted(topicCount, 'topic')}, ${counted(groupCount, 'group')}`
   const sizes = `${bytesText(sizeBytes)}, of which ${bytesText(uploadedBytes)} were uploaded`
   printResult(backup, format, `created backup ${id}: ${contents}, ${sizes}`)
+  const lost = new Set(backup.warnings.map(topicOfWarning).filter(Boolean))
+  if (lost.size === 0) return
+  const advice = 'run `odradek cluster health` for the cause, and keep the earlier backups'
+  throw new UserError(`backup ${id} lacks records of ${[...lost].join(', ')}; ${advice}`)
 }
 
 async function list(cluster: Cluster, format: Format): Promise<void> {

@@ -12,12 +12,7 @@ import { ClassicMembership } from '../../../libraries/client/group/classic-membe
 import { jsonOf } from '../../../libraries/client/record-json.ts'
 import type { MapEntries } from '../../../libraries/schemas/schema.ts'
 import { stableEnds } from '../../client/open-transactions.ts'
-import {
-  isForeignRegistry,
-  mapEntriesOption,
-  type RegistryOptions,
-  registryOption,
-} from '../../client/registry.ts'
+import { mapEntriesOption, type RegistryOptions, registryOption } from '../../client/registry.ts'
 import {
   EXIT,
   int32,
@@ -64,10 +59,13 @@ export function addConsumeCommand(program: Command): void {
   withSharedOptions(
     program.command('consume <topic>').description('Consume records from a topic and print them'),
   )
-    .option('-g, --group <name>', 'Join this consumer group and commit offsets')
+    .option(
+      '-g, --group <name>',
+      'Join this consumer group and commit offsets; a new group starts at the beginning',
+    )
     .option(
       '--from-beginning',
-      'Start at the earliest offset, unless the group has a committed offset',
+      'Start at the earliest offset instead of the end; a group resumes at its committed offset',
     )
     .addOption(sinceOption().conflicts(['group', 'fromBeginning', 'offset']))
     .addOption(untilOption().conflicts('group').implies({ exit: true }))
@@ -81,9 +79,12 @@ export function addConsumeCommand(program: Command): void {
       ]),
     )
     .addOption(
-      new Option('--isolation-level <level>', 'read_committed omits aborted and open transactions')
+      new Option(
+        '--isolation-level <level>',
+        'read_uncommitted includes aborted and open transactions',
+      )
         .choices(['read_uncommitted', 'read_committed'])
-        .default('read_uncommitted'),
+        .default('read_committed'),
     )
     .option('--base64', 'Print keys and values in base64')
     .option('--null-marker <text>', 'Print this text for a null key or value (default: nothing)')
@@ -102,13 +103,12 @@ export function addConsumeCommand(program: Command): void {
     .option('--schema', 'Print keys and values that have a registered schema as JSON')
     .addOption(mapEntriesOption())
     .addOption(registryOption())
-    .action((topic: string, options: ConsumeOptions, command: Command) =>
-      withCluster(options, (cluster, format) => consume(cluster, topic, command, format)),
+    .action((topic: string, options: ConsumeOptions) =>
+      withCluster(options, (cluster, format) => consume(cluster, topic, options, format)),
     )
 }
 
-async function consume(cluster: Cluster, topic: string, command: Command, format: Format) {
-  const options = command.opts<ConsumeOptions>()
+async function consume(cluster: Cluster, topic: string, options: ConsumeOptions, format: Format) {
   if (options.raw === true && format !== 'text') {
     throw new UserError(`--raw cannot be used with -o ${format}`, EXIT.usage)
   }
@@ -117,7 +117,6 @@ async function consume(cluster: Cluster, topic: string, command: Command, format
   const decode = options.schema
     ? (await import('../../records/schema-json.ts')).jsonDecoder(cluster, topic, options)
     : undefined
-  if (options.schema) await isForeignRegistry(cluster, command)
   const range = checkedRange(options, cluster.clock.nowMs())
   const subscription = await subscriptionOf(cluster, topic, options, range)
   const interrupt = () => void subscription.close()
@@ -147,9 +146,10 @@ async function subscriptionOf(
   }
   const partitions = partition === undefined ? undefined : [int32(partition, '--partition')]
   if (options.exit === true && options.isolationLevel === 'read_committed') {
-    for (const line of (await stableEnds(cluster, topic, partitions)).warnings) printStatus(line)
+    await stableEnds(cluster, topic, partitions)
   }
-  const isFromStart = options.fromBeginning ?? (options.since ?? options.until) !== undefined
+  const isFromStart =
+    options.fromBeginning ?? (group ?? options.since ?? options.until) !== undefined
   // A time in the future has no offset yet.
   const timeMs = Math.min(sinceMs, cluster.clock.nowMs())
   const start = timeMs > 0 ? { timeMs } : isFromStart ? 'earliest' : 'latest'

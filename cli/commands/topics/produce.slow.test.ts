@@ -165,7 +165,7 @@ describe('cli/commands/topics/produce and consume', () => {
     assert.equal(String(await read('full -g g')), line)
   })
 
-  it('omits aborted records with read_committed', async () => {
+  it('omits aborted records, and starts a new group at the beginning', async () => {
     const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '15000' }
     await run('produce aborted -p 0 kept')
     await withCluster(options, async (cluster) => {
@@ -175,7 +175,13 @@ describe('cli/commands/topics/produce and consume', () => {
       await producer.send('aborted', [{ value: Buffer.from('dropped'), partition: 0 }])
       await producer.abort()
     })
-    assert.equal(String(await read('aborted --isolation-level read_committed')), 'kept\n')
+    assert.equal(String(await read('aborted')), 'kept\n')
+    assert.equal(
+      String(await read('aborted --isolation-level read_uncommitted')),
+      'kept\ndropped\n',
+    )
+    for (const expected of ['kept\n', ''])
+      assert.equal(String((await run('consume aborted -g new -e')).out), expected)
   })
 
   it('rejects a position that it would not use', async () => {

@@ -6,12 +6,7 @@ import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { KafkaError } from '../../../libraries/client/errors.ts'
 import { Producer, type ProducerRecord } from '../../../libraries/client/producer.ts'
 import type { MapEntries } from '../../../libraries/schemas/schema.ts'
-import {
-  isForeignRegistry,
-  mapEntriesOption,
-  type RegistryOptions,
-  registryOption,
-} from '../../client/registry.ts'
+import { mapEntriesOption, type RegistryOptions, registryOption } from '../../client/registry.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { printStatus, statOfStream } from '../../output.ts'
 import { checkCharset, linesOf, RECORD_BYTES_MAX } from '../../records/input-lines.ts'
@@ -112,7 +107,6 @@ async function produce(this: Command, topic: string, named: string | undefined) 
   const { encode, readLines } = await conversionsOf(topic, options)
   const single = plain && encode ? await encode(plain) : plain
   await withCluster(options, async (cluster) => {
-    if (options.schema) await isForeignRegistry(cluster, this)
     const deliveryTimeoutMs = cluster.options.timeoutMs
     const producer = new Producer(cluster, { compression: options.compression, deliveryTimeoutMs })
     const sender = new LineSender(producer, topic)
@@ -192,7 +186,7 @@ async function singleRecord(
       throw new UserError(`--input csv reads standard input; write < ${value}`, EXIT.usage)
     }
     const bytes = Buffer.from(value)
-    if (input !== 'json') return parser.ofText(bytes, 'the value')
+    if (input !== 'json') return parser.ofText(bytes)
     const record = parser.ofLine(bytes, 1)
     if (record === undefined) throw new UserError('the value is not a JSON record', EXIT.usage)
     return record

@@ -48,7 +48,10 @@ export function addRestoreCommand(topic: Command): void {
     )
     .option('--dry-run', 'Summarize the records in the directory without producing them')
     .option('--include-undecided', 'Also send transactions that have no commit or abort marker')
-    .option('--force', 'Send the records even if the topic will delete or change some of them')
+    .option(
+      '--force',
+      'Send the records even if the topic will delete, change or repeat some of them',
+    )
     .option(
       '--metadata-dir <directory>',
       'Metadata directory that describes the original topic (default: the parent directory)',
@@ -108,7 +111,7 @@ export async function restore(
   options: RestoreOptions = {},
 ): Promise<void> {
   const whole = new StoredLog(folder, options)
-  const present = await presentIn(cluster, whole, target).finally(() => whole.close())
+  const present = await presentIn(cluster, whole, target, options).finally(() => whole.close())
   const source = sourceOf(folder, { ...options, present })
   await append(cluster, source, target, options).finally(() => source.log.close())
 }
@@ -143,17 +146,20 @@ async function append(cluster: Cluster, source: Source, target: Target, options:
 }
 
 /** Finds nothing in a partition that does not exist, which `assess` then explains. */
-async function presentIn(cluster: Cluster, log: StoredLog, to: Target) {
+async function presentIn(cluster: Cluster, log: StoredLog, to: Target, { force }: RestoreOptions) {
   const { topics } = await cluster.metadata([to.topic])
   if (to.partition >= (topics[0]?.partitions.length ?? 0)) return []
   try {
     return await presentRanges(cluster, log, to)
   } catch (error) {
     if (!hasCode(error, [TOPIC_AUTHORIZATION_FAILED])) throw error
-    printStatus(
-      `Warning: without Read permission, records that ${nameOf(to)} already has are not skipped`,
+    if (force === true) return []
+    throw new UserError(
+      `the records that ${nameOf(to)} already has cannot be skipped without the Read permission ` +
+        'on the topic; grant it, or pass --force to send all records',
+      EXIT.denied,
+      { cause: error },
     )
-    return []
   }
 }
 
