@@ -57,3 +57,6 @@ export function isLoopback(address: string | undefined): boolean {
 /** An IPv6 address may be in brackets, as in a URL. */
 export const isLoopbackHost = (host: string): boolean =>
   host === 'localhost' || host === '[::1]' || isLoopback(host)
+
+/** The hosts with which a socket binds every interface. */
+export const WILDCARDS: readonly string[] = ['', '::', '0.0.0.0']

@@ -95,8 +95,11 @@ export interface Disk {
   removeDirectory(path: string): Promise<void>
   syncDirectory(path: string): Promise<void>
   space(path: string): Promise<DiskSpace>
-  /** Acquires the lock file at `path`. Returns undefined if another live process holds it. */
-  lock(path: string): DiskLock | undefined
+  /**
+   * Acquires the lock file at `path`, and closes `directory` to other users. By default, that is
+   * the file's own directory. Returns undefined if another live process holds the lock.
+   */
+  lock(path: string, directory?: string): DiskLock | undefined
   /** Reads a small file completely. Throws ENOENT if it is missing. */
   readFile(path: string): Buffer
   /**

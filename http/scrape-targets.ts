@@ -3,13 +3,12 @@
  * list for as long as it is registered, because its failing scrapes are what raises the alert.
  */
 
-import { type Address, hostPort, isLoopbackHost } from '../base/address.ts'
+import { type Address, hostPort, isLoopbackHost, WILDCARDS } from '../base/address.ts'
 import type { Settings } from '../kafka/config/settings.ts'
 import type { NodeQuery } from './cluster/user-cluster.ts'
 import type { Handlers } from './server/handlers.ts'
 
 const MONITORING = 'http.monitoring.address'
-const WILDCARDS = ['', '::', '0.0.0.0']
 
 /** The address at which a node serves its metrics, or null if it serves none. */
 export const SCRAPE_ADDRESS: NodeQuery<null, Address | null> = {

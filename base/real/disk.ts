@@ -296,11 +296,11 @@ export class RealDisk implements Disk {
     return spaceOf(path, stat)
   }
 
-  lock(path: string): DiskLock | undefined {
+  lock(path: string, directory = dirname(path)): DiskLock | undefined {
     const lock = attempt(path, 'lock', () => lockFile(path))
     if (lock === undefined) return undefined
     // A process locks each directory in which it keeps data.
-    void makePrivate(dirname(path))
+    void makePrivate(directory)
     return { release: () => attempt(path, 'unlock', () => lock.release()) }
   }
 

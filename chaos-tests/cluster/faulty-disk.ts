@@ -261,8 +261,8 @@ export class FaultyDisk implements Disk {
     return this.#disk.space(path)
   }
 
-  lock(path: string): DiskLock | undefined {
-    return this.#disk.lock(path)
+  lock(path: string, directory?: string): DiskLock | undefined {
+    return this.#disk.lock(path, directory)
   }
 
   readFile(path: string): Buffer {

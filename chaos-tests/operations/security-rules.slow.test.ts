@@ -180,9 +180,7 @@ async function checkStrangers(plan: Plan, ports: Layout): Promise<boolean> {
     if (isOpen && restrictsNobody && place === LOCAL) assert.notDeepEqual(served, [])
     if (isOpen) continue
     assert.deepEqual(served, [], `HTTP serves a stranger at ${place}`)
-    // On an open node, the host of the controller listener is a declaration of its own.
-    const isDeclared = isOpenLocally && restrictsNobody
-    assert.ok(!isPeerOpen || isDeclared, `a stranger at ${place} can act as a node`)
+    assert.ok(!isPeerOpen, `a stranger at ${place} can act as a node`)
   }
   assert.equal(await statusOf(`http://${LOCAL}:${ports.monitoring}/livez`), 200)
   return isOpenLocally
@@ -212,10 +210,15 @@ async function checkUsers(plan: Plan, ports: Layout, node: ServerProcess): Promi
   assert.deepEqual(await servedTo(LOCAL, ports, 'intern'), [])
   const denial = /"audit\.access_denied".*"User:intern"/
   await until('the audit log has the denial', () => denial.test(node.logTail(1000)))
-  if (OWN_ADDRESS !== undefined && plan.settings['http.tls'] !== 'proxy') {
+  if (OWN_ADDRESS !== undefined) {
     const served = await servedTo(OWN_ADDRESS, ports, 'admin')
+    const monitoring = `://${OWN_ADDRESS}:${ports.monitoring}/metrics`
+    const tls = plan.settings['http.tls']
+    if (plan.hosts.monitoring === '' && tls !== 'none') {
+      assert.ok(served.includes(`https${monitoring}`), 'a scraper is locked out')
+    }
     assert.deepEqual(
-      served.filter((url) => url.startsWith('http:')),
+      served.filter((url) => url.startsWith(tls === 'proxy' ? `http${monitoring}` : 'http:')),
       [],
       'a password in plaintext',
     )

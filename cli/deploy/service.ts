@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Command } from 'commander'
-import { type Address, hostPort } from '../../base/address.ts'
+import { type Address, hostPort, WILDCARDS } from '../../base/address.ts'
 import { messageOf, UserError } from '../../base/errors.ts'
 import { RealDisk } from '../../base/real/disk.ts'
 import { commandOf } from '../../base/shell-command.ts'
@@ -178,7 +178,7 @@ export function expectSeparate(own: Installation, other: Installation): void {
   const directory = own.files
     .dataDirectoriesOf(own.settings)
     .find((one) => theirs.some((path) => isWithin(one, path) || isWithin(path, one)))
-  const isAny = ({ host }: Address) => ['', '::', '0.0.0.0'].includes(host)
+  const isAny = ({ host }: Address) => WILDCARDS.includes(host)
   const overlaps = (a: Address, b: Address) =>
     a.port === b.port && (a.host === b.host || isAny(a) || isAny(b))
   const [setting, address] =

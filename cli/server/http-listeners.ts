@@ -1,7 +1,13 @@
 /** Opens a node's HTTP addresses: `http.address`, and those that serve only monitoring. */
 
 import { lookup } from 'node:dns/promises'
-import { type Address, hostPort, isLoopback, isLoopbackHost } from '../../base/address.ts'
+import {
+  type Address,
+  hostPort,
+  isLoopback,
+  isLoopbackHost,
+  WILDCARDS,
+} from '../../base/address.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { TlsListeners } from '../../base/real/tls.ts'
@@ -14,7 +20,8 @@ import type { Settings } from '../../kafka/config/settings.ts'
 
 const MONITORING = 'http.monitoring.address'
 const REGISTRY = 'schema.registry.address'
-const WILDCARDS = ['', '::', '0.0.0.0']
+
+const isProxied = (settings: Settings): boolean => nodeSecurity(settings).httpTls === 'proxy'
 
 /** Returns undefined if HTTP is disabled. Throws UserError. */
 export async function listenForHttp(
@@ -26,7 +33,7 @@ export async function listenForHttp(
   if (main === undefined) return undefined
   checkSchemaSources(settings)
   const admin = new HttpServer(logger, acceptedHosts(settings))
-  if (tls !== undefined) admin.useTls(tls)
+  if (tls !== undefined) admin.useTls(tls, isProxied(settings))
   try {
     await listenOnAll(admin, main, settings, logger)
   } catch (error) {
@@ -48,7 +55,7 @@ export async function listenForRegistry(
   const site = new RegistrySite(logger)
   // Other machines use names that the node cannot know, such as that of a Kubernetes service.
   const server = new HttpServer(logger, isLocal ? acceptedHosts(settings) : 'any', undefined, site)
-  if (tls !== undefined) server.useTls(tls)
+  if (tls !== undefined) server.useTls(tls, isProxied(settings))
   await server.listen(address.host, address.port, { setting: REGISTRY, scopeAt: () => 'all' })
   return { server, site }
 }

@@ -125,7 +125,7 @@ export function certificatesOf(
 
 const hasHttpTls = (settings: Settings) =>
   (settings.httpAddress ?? settings.address('schema.registry.address')) !== undefined &&
-  nodeSecurity(settings).httpTls === 'node'
+  nodeSecurity(settings).servesHttps
 
 const firstExpiry = (all: readonly Expiring[]) =>
   Math.min(...all.map((one) => one.expiryAt(realClock.nowMs())))

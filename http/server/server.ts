@@ -54,7 +54,7 @@ const MONITORING_ONLY =
   'this address serves only /metrics, /metrics/*, /livez and /readyz; the console and the ' +
   "API are served at the node's http.address"
 const METRICS_PROTECTED =
-  'metrics need a login, so other machines can read them only under TLS; set http.tls=node'
+  'metrics need a login, so other machines can read them only under TLS; set ssl.keystore.location'
 
 export class HttpServer {
   readonly #logger: Logger
@@ -66,6 +66,7 @@ export class HttpServer {
   readonly #servers = new Map<Server, Connections>()
   readonly #loggedRejections = new Set<string>()
   #tls: TlsListeners | undefined
+  #isProxied = false
   #port = 0
 
   /** `hosts` are the allowed Host names, in addition to localhost and IP addresses. */
@@ -98,9 +99,11 @@ export class HttpServer {
   /**
    * Serves HTTPS. The same port still accepts plaintext for health checks and from the local
    * machine, so that probes and shutdown hooks need no certificate. Call it before `listen`.
+   * A proxy may use plaintext too, except on a monitoring address, which scrapers reach directly.
    */
-  useTls(tls: TlsListeners): void {
+  useTls(tls: TlsListeners, isProxied = false): void {
     this.#tls = tls
+    this.#isProxied = isProxied
   }
 
   listen(host: string, port: number, options = MAIN_ADDRESS): Promise<void> {
@@ -151,6 +154,7 @@ export class HttpServer {
     } else if (!this.#isKnownHost(request.headers.host)) {
       return this.#reject(request, 421, request.headers.host ?? '', UNKNOWN_HOST)
     }
+    if (this.#isProxied && scope === 'all') return undefined
     const isPlaintext = this.#tls !== undefined && !isEncrypted(request)
     if (!isPlaintext || isLoopback(request.socket.remoteAddress)) return undefined
     return this.#reject(request, 403, 'plaintext', 'this port requires TLS: use https://')

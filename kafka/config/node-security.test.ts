@@ -41,12 +41,20 @@ describe('kafka/config/node-security', () => {
     )
   })
 
+  it('binds the controller listener to loopback if all clients and voters are local', () => {
+    const listeners = 'PLAINTEXT://localhost:9092,CONTROLLER://:9093'
+    const settings = settingsOf({ listeners, 'controller.quorum.voters': '1@127.0.0.1:9093' })
+    assert.equal(settings.controllerListener?.host, '127.0.0.1')
+    assert.deepEqual(nodeSecurity(settings).violations, [])
+    const open = settingsOf({ ...OPEN, 'controller.quorum.voters': '1@127.0.0.1:9093' })
+    assert.equal(open.controllerListener?.host, '')
+  })
+
   it('accepts open files, secure files, and those with all the removed switches', () => {
     for (const lines of [
       {},
       OPEN,
       { ...OPEN, ...IMAGE, 'http.login': 'false' },
-      { ...OPEN, listeners: 'PLAINTEXT://localhost:9092,CONTROLLER://:9093' },
       { ...OPEN, ...ACLS, 'super.users': 'User:ANONYMOUS' },
       CONTROLLER,
       SECURE,
@@ -76,6 +84,8 @@ describe('kafka/config/node-security', () => {
       [{ ...SECURING, listeners: local }, 'ssl.links.optional=false'],
       [{ ...SECURE, 'http.address': ':9644', 'http.tls': 'none' }, 'http.tls=node'],
       [{ ...SECURE, ...IMAGE }, 'http.tls=node'],
+      [{ ...SECURE, 'http.insecure': 'true', 'http.tls': 'proxy' }, 'remove http.insecure'],
+      [{ ...OPEN, listeners: 'PLAINTEXT://127.0.0.1:9092,CONTROLLER://:9093' }, 'CONTROLLER:SSL'],
       [{ 'schema.registry.address': ':8081' }, 'schema.registry.address=127.0.0.1:8081'],
       [{ 'http.monitoring.address': ':9744' }, 'http.monitoring.address=127.0.0.1:9744'],
       [{ 'http.address': '127.0.0.1.example.org:1' }, 'http.address=127.0.0.1:1'],

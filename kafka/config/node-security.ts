@@ -24,6 +24,8 @@ export interface NodeSecurity {
   readonly requiresLogin: boolean
   /** Where TLS ends for HTTP. */
   readonly httpTls: 'none' | 'node' | 'proxy'
+  /** Whether the node itself serves HTTPS. Behind a proxy, it does so for its scrapers. */
+  readonly servesHttps: boolean
   /** Whether a monitoring address serves metrics to other machines, and not only probes. */
   readonly hasRemoteMetrics: boolean
   /** The broken rules, each with the line that fixes it. A process with any must not listen. */
@@ -60,14 +62,15 @@ function derive(settings: Settings): NodeSecurity {
   const authorization = authorizationOf(settings, clients)
   const requiresLogin = clients.authenticate
   const httpTls = httpTlsOf(settings, requiresLogin)
-  // Scrapers reach the automatic monitoring address directly, whatever proxy is declared.
-  const isProxied = httpTls === 'proxy' && settings.text(MONITORING) !== 'auto'
+  const servesHttps =
+    httpTls === 'node' || (httpTls === 'proxy' && requiresLogin && hasKeystore(settings))
   const derived: Derived = {
     authorization,
     peers: peersOf(settings, clients, authorization),
     requiresLogin,
     httpTls,
-    hasRemoteMetrics: !requiresLogin || httpTls === 'node' || isProxied,
+    servesHttps,
+    hasRemoteMetrics: !requiresLogin || servesHttps,
   }
   const violations = [
     ...listenerViolations(settings),
@@ -81,8 +84,14 @@ function derive(settings: Settings): NodeSecurity {
 
 const isRemote = ({ host }: Address): boolean => !isLoopbackHost(host)
 
+const hasOnlyLocalClients = ({ clientListeners }: Settings): boolean =>
+  clientListeners.length > 0 && !clientListeners.some(isRemote)
+
 const hasAuthorizer = (settings: Settings): boolean =>
   settings.text('authorizer.class.name').trim() !== ''
+
+const hasKeystore = (settings: Settings): boolean =>
+  settings.isSet('ssl.keystore.location') || settings.isSet('ssl.keystore.key')
 
 function hasCertifiedLinks(settings: Settings): boolean {
   const listener = settings.controllerListener
@@ -149,8 +158,7 @@ function peersOf(
 function httpTlsOf(settings: Settings, requiresLogin: boolean): Derived['httpTls'] {
   const given = settings.text('http.tls')
   if (given !== 'auto') return given as Derived['httpTls']
-  const hasKeystore = settings.isSet('ssl.keystore.location') || settings.isSet('ssl.keystore.key')
-  return requiresLogin && hasKeystore ? 'node' : 'none'
+  return requiresLogin && hasKeystore(settings) ? 'node' : 'none'
 }
 
 /** Returns the listeners on whose hosts a node is monitored if no HTTP address is configured. */
@@ -200,10 +208,13 @@ function administratorViolations(
   if (!clients.authenticate || startsUnrestricted(settings)) return []
   const canBeAnonymous = clients.anonymous.length > 0 || settings.clientListeners.length === 0
   if (administratorsOf(settings).some((one) => one !== ANONYMOUS || canBeAnonymous)) return []
+  const cause =
+    settings.clientListeners.length === 0
+      ? 'A controller whose listener uses SSL enforces ACLs'
+      : 'Clients authenticate and have only the permissions that ACLs grant them'
   return [
-    'Clients authenticate and have only the permissions that ACLs grant them, but nobody is an ' +
-      'administrator. Add super.users=User:NAME, and list there, separated by semicolons, every ' +
-      'user that must keep working until it has ACLs',
+    `${cause}, but nobody is an administrator. Add super.users=User:NAME, and list there, ` +
+      'separated by semicolons, every user that must keep working until it has ACLs',
   ]
 }
 
@@ -232,8 +243,16 @@ export function expectNoLostPeers(settings: Settings, nodeIds: Iterable<number>)
 
 function peerViolations(settings: Settings, clients: Clients, derived: Derived): string[] {
   const { authorization, peers } = derived
-  if (peers !== 'anyone' || !needsCertifiedPeers(clients, authorization)) return []
+  if (peers !== 'anyone') return []
   const listener = settings.controllerListener!
+  if (!needsCertifiedPeers(clients, authorization)) {
+    if (!isRemote(listener) || !hasOnlyLocalClients(settings)) return []
+    return [
+      `Anyone who reaches listener ${listener.name} could join as a node, although no client ` +
+        `listener serves other machines. Add ${certifiedLinksLine(settings)} and a certificate ` +
+        '(odradek certs node), or open a client listener to them too',
+    ]
+  }
   // A dedicated controller cannot tell whether the brokers still have an open listener.
   const isOpenAnyway =
     settings.clientListeners.length === 0 ||
@@ -257,12 +276,10 @@ function peerViolations(settings: Settings, clients: Clients, derived: Derived):
 }
 
 function httpViolations(settings: Settings, { requiresLogin, httpTls }: Derived): string[] {
-  const clients = settings.clientListeners
-  const isLocal = clients.length > 0 && !clients.some(isRemote)
   return remoteHttpAddresses(settings).flatMap(([name, address]) => {
     const where = `${name}=${hostPort(address)}`
     const local = `${name}=127.0.0.1:${address.port}`
-    if (!requiresLogin && isLocal) {
+    if (!requiresLogin && hasOnlyLocalClients(settings)) {
       return `${where} would serve other machines, which no client listener does. Set ${local}`
     }
     // Without TLS, a monitoring address serves only probes to other machines.
@@ -276,7 +293,7 @@ function httpViolations(settings: Settings, { requiresLogin, httpTls }: Derived)
 
 /** A removed switch is tolerated, unless the rules give something else than it asks for. */
 function removedSwitchViolations(settings: Settings, derived: Derived): string[] {
-  const { requiresLogin, hasRemoteMetrics } = derived
+  const { requiresLogin, httpTls } = derived
   const { 'http.login': login, 'http.insecure': insecure } = settings.origin.removed ?? {}
   const violations: string[] = []
   if (login === true && !requiresLogin) {
@@ -288,14 +305,19 @@ function removedSwitchViolations(settings: Settings, derived: Derived): string[]
   if (login === false && requiresLogin) {
     violations.push('HTTP needs a login, because clients authenticate. Remove http.login')
   }
-  const isReachable =
-    remoteHttpAddresses(settings).length > 0 || monitoredListeners(settings).some(isRemote)
-  const isTlsChosen = settings.isSet('http.tls') && hasRemoteMetrics
-  const isProxyOnly = derived.httpTls === 'proxy' && monitoredListeners(settings).length === 0
-  if (insecure === true && requiresLogin && isReachable && !isTlsChosen && !isProxyOnly) {
+  const isReachedDirectly =
+    remoteHttpAddresses(settings).some(([name]) => httpTls !== 'proxy' || name === MONITORING) ||
+    monitoredListeners(settings).some(isRemote)
+  if (
+    insecure === true &&
+    requiresLogin &&
+    isReachedDirectly &&
+    settings.text('http.tls') !== 'node'
+  ) {
     violations.push(
       'http.insecure was removed, and other machines need a login and TLS for HTTP. Give ' +
-        'Prometheus a user and https:// targets, and add http.tls=node',
+        'Prometheus a user and https:// targets, and ' +
+        (httpTls === 'proxy' ? 'remove http.insecure=true' : 'add http.tls=node'),
     )
   }
   return violations

@@ -6,7 +6,7 @@
  * were validated on entry, so getters do not fail.
  */
 
-import type { Address } from '../../base/address.ts'
+import { type Address, isLoopbackHost, WILDCARDS } from '../../base/address.ts'
 import { assert } from '../../base/assert.ts'
 import { UserError } from '../../base/errors.ts'
 import type { CertificateDemand } from '../../base/network.ts'
@@ -241,7 +241,15 @@ export class Settings {
   /** The listener for traffic between nodes. */
   get controllerListener(): ListenerAddress | undefined {
     const internal = this.#controllerNames()
-    return this.#listeners().find((listener) => internal.has(listener.name))
+    const listener = this.#listeners().find(({ name }) => internal.has(name))
+    if (listener === undefined || !WILDCARDS.includes(listener.host)) return listener
+    // A cluster whose clients and voters are all local must not admit nodes from other machines.
+    const { clientListeners, voters } = this
+    const others = [...clientListeners, ...voters]
+    if (clientListeners.length === 0 || !others.every(({ host }) => isLoopbackHost(host))) {
+      return listener
+    }
+    return { ...listener, host: (voters.find(({ id }) => id === this.nodeId) ?? others[0]!).host }
   }
 
   /** The listeners advertised to clients. Hosts are as configured, and a port may still be 0. */

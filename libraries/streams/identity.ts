@@ -75,7 +75,8 @@ export class Identity {
       disk.makeDirectory(folder)
       for (let number = 1; this.#lock === undefined; number++) {
         this.#path = `${folder}/${number}.json`
-        this.#lock = disk.lock(`${folder}/${number}.lock`)
+        // The application's directory also has the stores of partitions that have moved away.
+        this.#lock = disk.lock(`${folder}/${number}.lock`, `${root}/${app}`)
       }
       return parsed(disk.readFile(this.#path!))
     } catch (error) {

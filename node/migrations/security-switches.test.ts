@@ -4,7 +4,7 @@ import { SimRandom } from '../../base/sim/random.ts'
 import { loadSettings } from '../../kafka/config/load.ts'
 import { AUTHORIZER } from '../../kafka/config/security.ts'
 import { withChecksum } from '../../kafka/metadata/identity/meta-properties.ts'
-import { accessChangesOf } from './security-switches.ts'
+import { accessChangesOf, uncheckedAccessChanges } from './security-switches.ts'
 
 type Lines = Readonly<Record<string, string>>
 
@@ -53,6 +53,16 @@ describe('node/migrations/security-switches', () => {
     assert.match(changesOf({ ...SWITCHES, 'super.users': '' }), expected)
     await disk.remove('/data/last-run')
     assert.match(changesOf(SWITCHES), expected)
+  })
+
+  it('reports what would stop an upgrade if the data is elsewhere', async () => {
+    const settings = loadSettings({ flags: { 'node.id': '1', 'log.dirs': '/data', ...PASSWORDS } })
+    const changes = accessChangesOf(settings, disk)
+    assert.equal(changes.length, 2)
+    assert.deepEqual(uncheckedAccessChanges(settings, disk), [])
+    await disk.remove('/data/last-run')
+    const reasons = uncheckedAccessChanges(settings, disk).map((one) => one.split('it stops: ')[1])
+    assert.deepEqual(reasons, changes)
   })
 
   it('stops the first start until the line that it names is added', async () => {

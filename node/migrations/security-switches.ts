@@ -1,7 +1,7 @@
 /**
  * Up to 0.7.0, ACLs and the HTTP login had switches of their own. The same file can mean other
  * access today than it did then, so a node whose last run was such a release starts only after its
- * operator has written a line that acknowledges the change. That release accepts each such line.
+ * operator has written a line that acknowledges the change.
  */
 
 import { isLoopbackHost } from '../../base/address.ts'
@@ -13,17 +13,30 @@ import { superUsersIn } from '../../kafka/config/security.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
 import { type RunMark, readRunMark } from '../../kafka/metadata/identity/run-marks.ts'
 
+const marksOf = (settings: Settings, disk: Disk): RunMark[] =>
+  settings.logDirectories.flatMap((directory) => markIn(disk, directory) ?? [])
+
+const upgradeChanges = (settings: Settings): string[] =>
+  [listenerChanges, userChanges, httpChanges].flatMap((changesOf) => changesOf(settings))
+
+/** Returns what would stop an upgrade with this file, if its data is not here to decide that. */
+export function uncheckedAccessChanges(settings: Settings, disk: Disk): string[] {
+  if (marksOf(settings, disk).length > 0) return []
+  const known = accessChangesOf(settings, disk)
+  return upgradeChanges(settings)
+    .filter((change) => !known.includes(change))
+    .map((change) => `The node's data is not here. If it last ran 0.7.0, it stops: ${change}`)
+}
+
 /** Returns true if the node's last run was a release with the switches. */
 export function isSecurityUpgrade(settings: Settings, disk: Disk): boolean {
-  const marks = settings.logDirectories.flatMap((directory) => markIn(disk, directory) ?? [])
+  const marks = marksOf(settings, disk)
   return marks.length > 0 && !marks.some(({ hasSecurityRules }) => hasSecurityRules)
 }
 
 /** Returns the ways in which a start would give clients less or more than the last run did. */
 export function accessChangesOf(settings: Settings, disk: Disk): string[] {
-  if (isSecurityUpgrade(settings, disk)) {
-    return [listenerChanges, userChanges, httpChanges].flatMap((changesOf) => changesOf(settings))
-  }
+  if (isSecurityUpgrade(settings, disk)) return upgradeChanges(settings)
   // A dedicated controller and a replaced disk have no mark, but the switches show the file's age.
   return hadAcls(settings) && loginOf(settings) !== undefined ? userChanges(settings) : []
 }
@@ -58,7 +71,8 @@ function userChanges(settings: Settings): string[] {
   return [
     'From this release on, clients that authenticate have only the permissions that ACLs grant ' +
       `them. Add super.users=${firstUsers[0]}, and list there, separated by semicolons, every ` +
-      'user that must keep working until it has ACLs',
+      'user that must keep working until it has ACLs. The previous release accepts that line ' +
+      'only with the authorizer (docs/operate/upgrade.md#roll-back)',
   ]
 }
 

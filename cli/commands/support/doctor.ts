@@ -21,7 +21,10 @@ import { Problems } from '../../../kafka/config/problems.ts'
 import type { Settings } from '../../../kafka/config/settings.ts'
 import { rejectForeignDirectories } from '../../../kafka/metadata/identity/foreign-directories.ts'
 import { ClientError } from '../../../libraries/client/errors.ts'
-import { isSecurityUpgrade } from '../../../node/migrations/security-switches.ts'
+import {
+  isSecurityUpgrade,
+  uncheckedAccessChanges,
+} from '../../../node/migrations/security-switches.ts'
 import { Bucket } from '../../../storage/tier/bucket.ts'
 import { brokersOf } from '../../client/brokers.ts'
 import { httpUrlOf } from '../../client/http-address.ts'
@@ -152,6 +155,9 @@ async function nodeFindings(
   const findings = [finding('settings', 'ok', `valid for node ${settings.nodeId}`)]
   for (const says of securityProblems(settings, new RealDisk())) {
     findings.push(finding('security', 'fail', says))
+  }
+  for (const says of uncheckedAccessChanges(settings, new RealDisk())) {
+    findings.push(finding('security', 'warn', says))
   }
   const directories = new Set([...settings.logDirectories, settings.metadataDirectory])
   for (const directory of directories) {

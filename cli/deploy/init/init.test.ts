@@ -151,6 +151,19 @@ describe('cli/deploy/init', () => {
     assert.deepEqual(login, { ...login, password: files['admin-password'] })
   })
 
+  it('knows and renews the nodes whose certificates a shell script generated', () => {
+    const files: Record<string, string> = JSON.parse(readFileSync(SCRIPT_FILES, 'utf8'))
+    mkdirSync(dir, { mode: 0o700 })
+    for (const [name, text] of Object.entries(files)) writeFileSync(join(dir, name), text)
+    for (const id of [1, 2, 3]) writeFileSync(join(dir, `node-${id}.pem`), 'expired')
+    assert.throws(() => init('4=10.0.0.4'), /other nodes \(1, 2, 3\)/)
+    init(...THREE)
+    assert.equal(read('node-2.pem'), read('node-2/node.pem'))
+    assert.deepEqual(init('4=10.0.0.4').changed, [])
+    assert.match(read('node-4/server.properties'), /voters=1@10.0.0.1/)
+    assert.equal(init('2=10.0.0.9').changed.length, 4)
+  })
+
   it('writes nothing if an argument or a kept file is invalid', () => {
     assert.throws(init, UserError)
     init(...THREE)

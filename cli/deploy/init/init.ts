@@ -71,6 +71,8 @@ interface Outcome {
   readonly known: readonly Member[]
   /** The nodes that have new certificates. */
   readonly named: readonly Member[]
+  /** The existing settings files whose text has changed. */
+  readonly changed: readonly string[]
 }
 
 export function initCluster(nodes: readonly string[], options: InitOptions): Outcome {
@@ -81,6 +83,7 @@ export function initCluster(nodes: readonly string[], options: InitOptions): Out
   if (named.length === 0) throw usage('name the nodes, as in 1=10.0.0.1 2=10.0.0.2 3=10.0.0.3')
   const members = mergeMembers(known, named)
   expectPrivate(dir)
+  if (known.length === 0) expectAllNamed(dir, named)
   const existing = readAuthority(dir)
   if (existing === undefined && known.length > 0) {
     throw usage(`${dir} lacks the CA that the nodes trust: restore ca.key and ca.pem`)
@@ -101,6 +104,7 @@ export function initCluster(nodes: readonly string[], options: InitOptions): Out
   write(ADMIN_PASSWORD, plan.adminPassword)
   write(SCRAPER_PASSWORD, plan.scraperPassword)
   write(CLIENT_FILE, clientProperties(plan, trusted))
+  const changed: string[] = []
   for (const member of members) {
     const folder = folderOf(dir, member)
     const file = join(folder, SETTINGS_FILE)
@@ -108,12 +112,19 @@ export function initCluster(nodes: readonly string[], options: InitOptions): Out
     // The folder of another node may have been moved to its machine.
     if (!isNamed && !existsSync(file)) continue
     const old = known.find(({ nodeId }) => nodeId === member.nodeId)
-    update(file, old && serverProperties(before, old), serverProperties(plan, member))
+    const isChanged = update(
+      file,
+      old && serverProperties(before, old),
+      serverProperties(plan, member),
+    )
+    if (isChanged) changed.push(file)
     if (!isNamed) continue
     const certificate = issueForNode(authority, { ...member, clusterId }, days)
     replaceFile(join(folder, CA_CERTIFICATE), trusted)
     replaceFile(join(folder, NODE_CERTIFICATE), certificate)
-    if (isPod(member)) write(`kubernetes/node-${member.nodeId}.pem`, certificate)
+    const name = `node-${member.nodeId}.pem`
+    if (isPod(member)) write(`kubernetes/${name}`, certificate)
+    if (existsSync(join(dir, name))) write(name, certificate)
   }
   const scraping = known.length === 0 ? undefined : prometheusConfiguration(before)
   update(join(dir, 'prometheus/prometheus.yml'), scraping, prometheusConfiguration(plan))
@@ -121,7 +132,7 @@ export function initCluster(nodes: readonly string[], options: InitOptions): Out
   copy(RULE_FILES, join(PACKAGE_ROOT, 'deploy/prometheus'), join(dir, 'prometheus'))
   if (members.some(isPod)) copy(SECRET_FILES, dir, join(dir, 'kubernetes'))
   write(MEMBERS, `${JSON.stringify(members, null, 2)}\n`)
-  return { known, named }
+  return { known, named, changed }
 }
 
 const folderOf = (dir: string, { nodeId }: Member): string => join(dir, `node-${nodeId}`)
@@ -140,6 +151,18 @@ function readMembers(dir: string): Member[] {
 
 const isEmpty = (dir: string): boolean =>
   !existsSync(dir) || onFile(dir, () => readdirSync(dir)).length === 0
+
+/** A directory with a certificate for a node belongs to a cluster that has this node. */
+function expectAllNamed(dir: string, named: readonly Member[]): void {
+  if (isEmpty(dir)) return
+  const ids = readdirSync(dir).flatMap((name) => /^node-(\d+)\.pem$/.exec(name)?.[1] ?? [])
+  const others = ids.filter((id) => !named.some(({ nodeId }) => nodeId === Number(id)))
+  if (others.length === 0) return
+  throw usage(
+    `${dir} has certificates for other nodes (${others.join(', ')}): name the cluster's present ` +
+      'nodes first, and add new ones in a second run',
+  )
+}
 
 /** Keys must not be spread among other files, such as those of a project. */
 function expectPrivate(dir: string): void {
@@ -177,34 +200,38 @@ function credentialsIn(
 /**
  * Writes a file that its owner may have edited. `before` and `after` are the generated texts of the
  * last run and of this one. Only the lines that differ between them, and were not edited, change.
+ * Returns true if it has changed an existing file.
  */
-function update(file: string, before: string | undefined, after: string): void {
+function update(file: string, before: string | undefined, after: string): boolean {
   if (!existsSync(file)) {
     replaceFile(file, after)
-    return
+    return false
   }
   const [old, wanted] = [(before ?? after).split('\n'), after.split('\n')]
   const [removed, added] = [
     old.filter((line) => !wanted.includes(line)),
     wanted.filter((line) => !old.includes(line)),
   ]
-  if (removed.length + added.length === 0) return
+  if (removed.length + added.length === 0) return false
   const text = read(file)
   if (text === before) {
     replaceFile(file, after)
-    return
+    return true
   }
   const lines = text.split(/\r?\n/)
   if (removed.length === added.length && removed.every((line) => lines.includes(line))) {
     replaceFile(file, lines.map((line) => added[removed.indexOf(line)] ?? line).join('\n'))
-  } else printStatus(`warning: ${file} was edited, so set these yourself:\n${added.join('\n')}`)
+    return true
+  }
+  printStatus(`warning: ${file} was edited, so set these yourself:\n${added.join('\n')}`)
+  return false
 }
 
 function copy(names: readonly string[], from: string, to: string): void {
   for (const name of names) replaceFile(join(to, name), read(join(from, name)))
 }
 
-function report(dir: string, { known, named }: Outcome): void {
+function report(dir: string, { known, named, changed }: Outcome): void {
   for (const member of named) print(folderOf(dir, member))
   const added = named.filter(({ nodeId }) => !known.some((one) => one.nodeId === nodeId))
   const client = join(dir, CLIENT_FILE)
@@ -218,6 +245,8 @@ function report(dir: string, { known, named }: Outcome): void {
       `copy each renewed ${NODE_CERTIFICATE} to its node, which loads it without a restart`,
     )
   }
+  for (const file of changed)
+    printStatus(`${file} has changed: copy it to its node, and restart that node`)
   if (added.length === 0) return
   const ids = added.map(({ nodeId }) => String(nodeId))
   const next =
