@@ -185,6 +185,23 @@ describe('chaos-tests/sim: share groups', () => {
     assert.deepEqual(await positionsOf(all), [])
   })
 
+  scenario('starts a topic at 0 only if it is created after the subscription', async (all) => {
+    await configure(all, { 'share.auto.offset.reset': 'latest' })
+    await all.make('older', [1])
+    await all.write('older', 2)
+    const waiting = memberOf(all, 'b')
+    await all.ask(waiting.heartbeat({ memberEpoch: 0, subscribedTopicNames: ['newer'] }))
+    await all.make('newer', [1])
+    await all.write('newer', 2)
+    const delivered = []
+    for (const topic of ['older', 'newer']) {
+      const member = new Member(all.connect(), topic, all.image!.topics.get(topic)!.id)
+      await all.ask(member.join(topic))
+      delivered.push(await offsetsOf(all, member))
+    }
+    assert.deepEqual(delivered, [[], [0, 1]])
+  })
+
   scenario('applies quotas and ACLs to a session that is already open', async (all, member) => {
     const ops = [{ key: 'consumer_byte_rate', value: 1, remove: false }]
     const entries = [{ entity: [{ entityType: 'client-id', entityName: null }], ops }]

@@ -198,7 +198,9 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
     if (newTopics.length === 0) return
     for (const group of this.all()) {
       for (const topic of newTopics) {
-        if (reads(group, topic.name)) this.starts.onCreated(group.groupId, topic)
+        if (!reads(group, topic.name)) continue
+        if (group instanceof ShareGroup) group.createdTopics.add(topic.id)
+        else this.starts.onCreated(group.groupId, topic)
       }
     }
   }
@@ -206,7 +208,8 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
   /** Returns the topic if it exists and the group's members are subscribed to it. */
   readTopic(groupId: string, topic: string): TopicInfo | undefined {
     const group = this.get(groupId)
-    return group !== undefined && reads(group, topic) ? this.cluster.topic(topic) : undefined
+    const isRead = group !== undefined && group.kind !== 'share' && reads(group, topic)
+    return isRead ? this.cluster.topic(topic) : undefined
   }
 
   /** Not for consumer groups with members. `reply` is called exactly once, now or later. */
@@ -417,7 +420,7 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
 
 /** Unlike `isSubscribedTo`, this is false if the subscriptions of a classic group are unknown. */
 function reads(group: Group, topic: string): boolean {
-  if (group.kind === 'share' || group.members.size === 0) return false
+  if (group.members.size === 0) return false
   const isKnown = !(group instanceof ClassicGroup) || group.subscribedTopics !== undefined
   return isKnown && group.isSubscribedTo(topic)
 }

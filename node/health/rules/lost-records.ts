@@ -13,7 +13,9 @@ export function* lostRecordWarnings(nodeId: number, lost: LostRecords): Generato
       resource: `node-${nodeId}`,
       evidence: `Node ${nodeId} has records in quarantine: ${listOf(folders)}.`,
       evidenceNeeds: folders.map(permissionFor),
-      action: 'Run `odradek topic append FOLDER` if you need them, and then delete the folder.',
+      action:
+        'Run `odradek topic append FOLDER` to add those that the topic lacks, and then delete ' +
+        'the folder.',
     }
   }
   if (partitions.length === 0) return

@@ -41,6 +41,8 @@ export class ShareGroup implements Group {
   resets = 0
   /** False until the share coordinator has confirmed all of `topics` in this term. */
   isVerified = false
+  /** The IDs of the topics that were created after a member subscribed, until they have state. */
+  readonly createdTopics = new Set<string>()
 
   constructor(groupId: string) {
     this.groupId = groupId

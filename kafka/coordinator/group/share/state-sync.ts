@@ -80,6 +80,7 @@ export class StateSync {
         if (now === undefined || (!topic.isDeleting && now.initialized >= topic.requested)) continue
         if (topic.isDeleting) next.delete(topicId)
         else next.set(topicId, { ...now, initialized: topic.requested })
+        group.createdTopics.delete(topicId)
         isChanged = true
       }
       return { records: isChanged ? [group.topicsRecord(next)] : [], response: NONE }
@@ -96,8 +97,9 @@ export class StateSync {
       partitions.map(async (partition) => {
         const key = { groupId: group.groupId, topicId, partition }
         if (isDeleting) return this.#replace(shard, group, key, { kind: DELETE })
-        // A partition that was added later starts at its first record, so that none is missed.
-        const startOffset = initialized > 0 ? 0 : NO_START_OFFSET
+        // A partition that is newer than the subscription starts at its first record.
+        const isNewer = initialized > 0 || group.createdTopics.has(topicId)
+        const startOffset = isNewer ? 0 : NO_START_OFFSET
         return (await this.#states.perform(operation(INITIALIZE, key, { startOffset }))).errorCode
       }),
     )
