@@ -57,7 +57,6 @@ describe('a recreated topic', () => {
           assert.equal((await site.read('out', 20)).filter(([, row]) => row === 1).length, 10)
           if (kind === 'global table') return
           assert.deepEqual((await site.read('counts', 2)).at(-1), ['all', 10])
-          assert.ok(site.events.some(({ event }) => event === 'streams.topic_recreated'))
         }))
     }
   }

@@ -133,7 +133,7 @@ describe('a table', () => {
 describe('an application', () => {
   const copying = app('copying', (t) => t.stream(orders).keyBy('k', String, string).to(out))
 
-  it('counts and logs the records that retention removed before they were read', async () => {
+  it('stops at the records that retention removed before they were read', async () => {
     await Site.play('expired', async (site) => {
       await create(site, 1)
       await site.start('a', () => copying)
@@ -142,10 +142,8 @@ describe('an application', () => {
       await site.write('orders', rowsOf(10))
       await expire(site, 'orders', 7)
       const run = await site.start('a', () => copying)
-      assert.equal((await site.read('out', 3)).length, 3)
-      const dropped = { operator: 'orders', reason: 'retention', count: 7 }
-      assert.deepEqual(site.events.at(-1), { event: 'streams.records_dropped', ...dropped })
-      assert.match(await site.all.ask(run.metrics()), /dropped_records_total\{.*"retention"\} 7/)
+      await assert.rejects(site.all.ask(run.finished), /offsets 0 to 6 of orders-0 were deleted/)
+      site.kill('a')
     })
   })
 

@@ -118,9 +118,11 @@ async function plan(
     if (missing !== undefined) throw invalidRequest(`Topic ${topic} has no partition ${missing}`)
   }
   const selection = topic === undefined ? undefined : [{ topic, partitions }]
-  return planReset(adminRequests(cluster), current, targetOf(request), selection).catch((error) => {
-    throw error instanceof UserError ? invalidRequest(error.message) : error
-  })
+  return planReset(adminRequests(cluster), group, current, targetOf(request), selection).catch(
+    (error) => {
+      throw error instanceof UserError ? invalidRequest(error.message) : error
+    },
+  )
 }
 
 function targetOf({ to, value }: Request): ResetTarget {

@@ -1,5 +1,6 @@
 /** Lists, describes, creates, configures and deletes topics. */
 
+import { UserError } from '../../base/errors.ts'
 import type { Operation } from '../../base/security/acls.ts'
 import { counted } from '../../base/units.ts'
 import { replicationFactorOf } from '../../base/wire/replication-factor.ts'
@@ -210,7 +211,9 @@ async function growTopic(
   if (isInternalTopic(topic)) {
     throw invalidRequest(`Topic ${topic} is internal, and its partition count must not change`)
   }
-  await admin.growTopic(adminRequests(cluster), topic, partitionCount, dryRun)
+  await admin.growTopic(adminRequests(cluster), topic, partitionCount, dryRun).catch((error) => {
+    throw error instanceof UserError ? invalidRequest(error.message) : error
+  })
   return {
     isApplied: !dryRun,
     summary: `Increase the partitions of topic ${topic} from ${length} to ${partitionCount}.`,

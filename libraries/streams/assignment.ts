@@ -6,12 +6,14 @@
  */
 import { within } from '../../base/clock.ts'
 import type { Holder } from '../client/group/membership.ts'
-import type { CommittedPosition } from '../client/group/offsets.ts'
+import { type Found, recreatedInput } from './checkpoints.ts'
 import { AGAIN_MS, type CommitListener, CommitLoop } from './commit-loop.ts'
-import { logRecreated } from './error-messages.ts'
+import { lostTopic } from './error-messages.ts'
 import { Fetcher } from './fetcher.ts'
 import { DRAIN_MS_MAX } from './flow/calls/lanes.ts'
 import { expireCopy } from './flow/windows/windowed-state.ts'
+import { hasState, inputsOf, sourcesOf } from './graph/definition.ts'
+import { internalTopicsOf } from './graph/topics.ts'
 import { Membership } from './membership.ts'
 import { migrate } from './migrations/migrate.ts'
 import { progressIn } from './offset-metadata.ts'
@@ -42,7 +44,7 @@ export class Assignment implements Holder, CommitListener {
   isResetting = false
   readonly #run: RunContext
   readonly #copies: StoreCopies
-  readonly #tableIds: TopicIds
+  readonly #topicIds: TopicIds
   /** The unclaimed partitions whose committed offsets may belong to an earlier topic. */
   readonly #recreated = new Set<string>()
   /** A token for each partition being opened. Removing or replacing it cancels the opening. */
@@ -55,10 +57,12 @@ export class Assignment implements Holder, CommitListener {
     const { clock } = cluster
     const { kv, ...disk } = options.disk
     this.#run = run
-    const sources = app.parts.flatMap((part) => part.sources)
-    const tables = sources.flatMap(({ store }) => store?.changelog ?? [])
-    this.#tableIds = new TopicIds(cluster, tables)
-    this.fetcher = new Fetcher(run, () => this.#reloadRecreatedTables())
+    const topics = hasState(app) ? [...inputsOf(app), ...internalTopicsOf(app)] : []
+    this.#topicIds = new TopicIds(cluster, topics)
+    this.fetcher = new Fetcher(run, {
+      onFetched: () => this.#checkTopicIds(),
+      onOvertaken: () => this.reset(),
+    })
     this.membership = new Membership(run, this)
     this.opener = new StoreOpener({
       clock,
@@ -84,7 +88,10 @@ export class Assignment implements Holder, CommitListener {
     const ticket = {}
     for (const place of places) this.#tickets.set(keyOf(place), ticket)
     const found = this.#run.withRetries(async () => {
-      const positions = await this.membership.member.committed(places)
+      const { topics, checkpoints } = this.#run
+      // Another instance can have discovered a new partition first.
+      if (!places.every((place) => topics.knows(place))) await topics.check()
+      const positions = await checkpoints.positions(() => this.membership.member.committed(places))
       for (const { metadata } of positions) this.#run.tasks.learn(progressIn(metadata))
       return positions
     })
@@ -105,7 +112,7 @@ export class Assignment implements Holder, CommitListener {
     return Promise.all(this.#openings.values())
   }
 
-  async #open(found: CommittedPosition, ticket: object): Promise<void> {
+  async #open(found: Found, ticket: object): Promise<void> {
     const isWanted = () => this.#tickets.get(keyOf(found)) === ticket && !this.#run.isClosed
     if (!isWanted()) return
     const loaded = await this.#run
@@ -124,14 +131,12 @@ export class Assignment implements Holder, CommitListener {
   }
 
   /** Determines a partition's starting offset, and migrates and restores its state stores. */
-  async #load(found: CommittedPosition, isWanted: () => boolean) {
+  async #load(found: Found, isWanted: () => boolean) {
     const { topics, topology, options, tasks, app } = this.#run
     const { topic, partition } = found
     const { offset, metadata } = this.#recreated.has(keyOf(found))
       ? { offset: 0, metadata: '' }
       : found
-    // Another instance discovered this new partition first.
-    if (!topics.knows({ topic, partition })) await topics.check()
     const isAdded = topics.isAdded({ topic, partition })
     const startAt = isAdded ? 'earliest' : topology.startOf({ topic, partition })
     const from = offset ?? (await this.fetcher.startOf({ topic, partition }, startAt))
@@ -246,9 +251,15 @@ export class Assignment implements Holder, CommitListener {
     })
   }
 
-  #reloadRecreatedTables(): void {
-    for (const topic of this.#tableIds.takeRecreated()) {
-      logRecreated(this.#run.options.log, this.#run.app, topic)
+  /** Reads the topic of a table again if it was recreated, and throws UserError for any other. */
+  #checkTopicIds(): void {
+    const { app } = this.#run
+    for (const topic of this.#topicIds.takeRecreated()) {
+      const isInternal = internalTopicsOf(app).includes(topic)
+      if (isInternal || sourcesOf(app, topic).some(({ store }) => store === undefined)) {
+        this.lose()
+        throw isInternal ? lostTopic(app, topic) : recreatedInput(app, topic)
+      }
       for (const one of this.#run.tasks.partitions)
         if (one.topic === topic) this.#recreated.add(keyOf(one))
       this.#copies.clear()

@@ -216,6 +216,7 @@ export class CommitLoop {
     this.#results = undefined
     results.committed()
     for (const position of positions) this.#groupOffsets.set(keyOf(position), position.offset)
+    this.#run.checkpoints.onCommitted(positions)
     this.#purge.onCommitted(positions)
     await this.#listener.onCommitted()
     return true
@@ -260,7 +261,10 @@ export class CommitLoop {
     const made = new Set(batch?.positions.map(keyOf))
     const positions = this.#run.tasks.partitions
       .map(({ committed }) => this.#run.topology.noted(committed))
-      .filter((one) => made.has(keyOf(one)) || one.offset !== this.#groupOffsets.get(keyOf(one)))
+      .filter((one) => {
+        const hasMoved = one.offset !== this.#groupOffsets.get(keyOf(one))
+        return made.has(keyOf(one)) || hasMoved || this.#run.checkpoints.isDue(one)
+      })
     if (positions.length === 0) return undefined
     const ends = new Map<string, number>()
     const committed = () => batch?.committed((place) => ends.get(keyOf(place)))

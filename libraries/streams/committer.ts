@@ -1,6 +1,6 @@
 /**
- * Commits output records and consumer offsets: in one transaction for exactly-once, or records
- * first and offsets last for at-least-once.
+ * Commits output records, consumer offsets and checkpoints: in one transaction for exactly-once, or
+ * in that order for at-least-once.
  */
 
 import { UserError } from '../../base/errors.ts'
@@ -22,6 +22,7 @@ import type { GroupMember } from '../client/group-member.ts'
 import { Producer } from '../client/producer.ts'
 import { isTransient } from '../client/retry.ts'
 import { TransactionalProducer } from '../client/transactional-producer.ts'
+import type { Checkpoints } from './checkpoints.ts'
 import { unwritable } from './error-messages.ts'
 import { changelogOf } from './graph/definition.ts'
 import { metadataOf } from './offset-metadata.ts'
@@ -108,11 +109,12 @@ function withMetadata(positions: readonly Position[], transactionalId: string) {
 export class AtLeastOnce implements Committer {
   readonly #producer: Producer
   readonly #member: GroupMember
+  readonly #checkpoints: Checkpoints
   /** The changelog topics, including the backups of tables, downstream ones first. */
   readonly #changelogs: readonly string[]
   readonly #timerChangelogs: ReadonlySet<string>
 
-  constructor({ cluster, app: { name, parts } }: RunContext, member: GroupMember) {
+  constructor({ cluster, app: { name, parts }, checkpoints }: RunContext, member: GroupMember) {
     const stores = parts.flatMap((part) => part.stores.map(({ store }) => store!))
     this.#changelogs = stores.map((one) => changelogOf(name, one.name)).reverse()
     const timers = parts.flatMap((part) =>
@@ -121,6 +123,7 @@ export class AtLeastOnce implements Committer {
     this.#timerChangelogs = new Set(timers.map(({ store }) => store!.changelog))
     this.#producer = new Producer(cluster, { deliveryTimeoutMs: DELIVERY_TIMEOUT_MS })
     this.#member = member
+    this.#checkpoints = checkpoints
   }
 
   async open(): Promise<void> {}
@@ -151,8 +154,10 @@ export class AtLeastOnce implements Committer {
       ofStore.sort((a, b) => Number(a.record.value === null) - Number(b.record.value === null))
       await sendAll(this.#producer, ofStore, ends)
     }
-    const isCommitted = await this.#member.commit(withMetadata(positions, ''), lossCount)
-    return isCommitted ? 'committed' : 'refused'
+    if (!(await this.#member.commit(withMetadata(positions, ''), lossCount))) return 'refused'
+    const checkpoints = this.#checkpoints.outputsOf(positions, '', outputs.length > 0)
+    await sendAll(this.#producer, checkpoints, ends)
+    return 'committed'
   }
 }
 
@@ -188,14 +193,19 @@ export class ExactlyOnce implements Committer {
     ends: Map<string, number>,
   ): Promise<Outcome> {
     const { lossCount } = this.#member
-    if (outputs.length === 0) {
+    const checkpoints = this.#run.checkpoints.outputsOf(
+      positions,
+      this.#transactionalId,
+      outputs.length > 0,
+    )
+    if (outputs.length + checkpoints.length === 0) {
       return (await this.claim(positions)) ? 'committed' : 'refused'
     }
     const startedMs = this.#run.cluster.clock.monotonicMs()
     let mayHaveCommitted = false
     try {
       this.#producer.begin()
-      await sendAll(this.#producer, outputs, ends)
+      await sendAll(this.#producer, outputs.concat(checkpoints), ends)
       await this.#sendOffsets(positions, lossCount)
       mayHaveCommitted = true
       await this.#producer.commit()

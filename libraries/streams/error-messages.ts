@@ -3,9 +3,10 @@
 import { messageOf, UserError } from '../../base/errors.ts'
 import { commandOf } from '../../base/shell-command.ts'
 import { MESSAGE_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
+import { conflict, reprocessAdvice } from '../client/admin/stream-apps.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { KafkaError } from '../client/errors.ts'
-import type { Log } from '../client/observe/log.ts'
+import type { Truncation } from '../client/fetcher.ts'
 import { explainConnection } from '../client/options/connection-errors.ts'
 import { isTransient } from '../client/retry.ts'
 import type { Definition } from './graph/definition.ts'
@@ -44,12 +45,25 @@ export function unwritable(topic: string, error: unknown): unknown {
   return error
 }
 
-export function logRecreated(log: Log, { name }: Definition, topic: string): void {
-  log(
-    `topic ${topic} has a new ID, so it was recreated or restored. A table that reads it from ` +
-      'offset 0 drops the rows that it lacks, and other state is not corrected; to rebuild all ' +
-      `state, run: ${commandOf('npx odradek streams reset', [name])}`,
-    { event: 'streams.topic_recreated', topic },
+export function lostTopic({ name }: Definition, topic: string): UserError {
+  return conflict(
+    `the internal topic ${topic} was deleted or replaced, so the state of ${name} no longer ` +
+      `matches its offsets. Restore all topics of ${name} from one backup, or give the topic's ` +
+      `operator a new name. ${reprocessAdvice(name)}`,
+  )
+}
+
+/** Explains an offset that its partition no longer has. */
+export function outOfRange({ name }: Definition, reset: Truncation): UserError {
+  const { topic, partition, fromOffset, toOffset } = reset
+  const moveTo = (to: string) =>
+    commandOf('npx odradek group reset', [name], ['--topic', `${topic}:${partition}`, '--to', to])
+  return conflict(
+    toOffset > fromOffset
+      ? `offsets ${fromOffset} to ${toOffset - 1} of ${topic}-${partition} were deleted before ` +
+          `${name} read them. To continue without those records, run: ${moveTo('beginning')}`
+      : `${topic}-${partition} ends before offset ${fromOffset}, which ${name} has reached, so it ` +
+          `has lost records. To continue with its next record, run: ${moveTo('end')}`,
   )
 }
 

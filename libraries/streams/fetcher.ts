@@ -6,7 +6,9 @@ import {
   Fetcher as PartitionFetcher,
   type Truncation,
 } from '../client/fetcher.ts'
+import { outOfRange } from './error-messages.ts'
 import { keyOf, type TopicPartition } from './partition.ts'
+import { committedPositions } from './predecessors.ts'
 import { QUIET_MS, type RunContext } from './run-context.ts'
 import type { Input } from './tasks/input.ts'
 
@@ -21,23 +23,31 @@ const PARTITION_BYTES = 512 * 1024
 const QUEUED_BYTES_MAX = 32 * 1024 * 1024
 const PARTITION_QUEUED_BYTES_MAX = 4 * 1024 * 1024
 
+export interface FetchListener {
+  /** Called before the fetched batches are queued. */
+  onFetched(): void
+  /** Called if another instance has processed a partition that this one still has open. */
+  onOvertaken(): void
+}
+
 export class Fetcher {
   /** The partitions that are being revoked and are no longer fetched, as `topic/partition`. */
   readonly leaving = new Set<string>()
   /** Ends the wait of `fetch` for an open partition. */
   wake = (): void => {}
   readonly #run: RunContext
-  /** Called before the fetched batches are queued. */
-  readonly #onFetched: () => void
+  readonly #listener: FetchListener
   readonly #consumer: PartitionFetcher
   /** The partitions that the consumer is fetching. */
   readonly #reading = new Map<string, Input>()
   /** The end offsets that the current poll has reported. Slower brokers report theirs later. */
   readonly #ends = new Map<string, PartitionEnd>()
+  /** The partitions whose offsets the consumer has found to be out of range. */
+  readonly #resets = new Map<Input, Truncation>()
 
-  constructor(run: RunContext, onFetched: () => void) {
+  constructor(run: RunContext, listener: FetchListener) {
     this.#run = run
-    this.#onFetched = onFetched
+    this.#listener = listener
     this.#consumer = new PartitionFetcher(run.cluster, {
       startAt: 'earliest',
       isolation: 'committed',
@@ -72,7 +82,8 @@ export class Fetcher {
     if (!(await this.#assign())) return cluster.pause(FULL_PAUSE_MS).then(() => false)
     this.#ends.clear()
     const fetched = await this.#consumer.pollBatches()
-    this.#onFetched()
+    this.#listener.onFetched()
+    if (this.#resets.size > 0) await this.#run.withRetries(() => this.#checkResets())
     await this.#run.withRetries(() => topics.facts.prepare(fetched))
     await tasks.prepare(fetched)
     for (const batches of fetched) {
@@ -123,9 +134,21 @@ export class Fetcher {
 
   #onReset(reset: Truncation): void {
     const input = this.#inputOf(reset)
-    if (input === undefined || reset.toOffset <= input.readTo) return
-    this.#run.tasks.drops.add(reset.topic, 'retention', reset.toOffset - input.readTo)
-    input.readTo = reset.toOffset
+    if (input !== undefined) this.#resets.set(input, reset)
+  }
+
+  /** Throws UserError if records were deleted before any instance had read them. */
+  async #checkResets(): Promise<void> {
+    const { cluster, app, tasks } = this.#run
+    const committed = await committedPositions(cluster, app)
+    for (const [input, reset] of this.#resets) {
+      if (tasks.partition(input) !== input) continue
+      const offset = committed.find((one) => keyOf(one) === keyOf(input))?.offset ?? -1
+      const isPurged = reset.fromOffset < reset.toOffset && reset.toOffset <= offset
+      if (!isPurged) throw outOfRange(app, reset)
+      this.#listener.onOvertaken()
+    }
+    this.#resets.clear()
   }
 
   /** Rewinds a partition if its log diverged from what was fetched or the topic was recreated. */

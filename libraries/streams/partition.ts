@@ -55,6 +55,8 @@ export interface Notes extends MigrationNotes {
   /** While the partition's next record waits, the time of a later record that it already has. */
   readonly ahead?: Highest
   readonly keys?: KeyNotes
+  /** Tells admin clients that the topic must not gain partitions. */
+  readonly isPinned?: true | undefined
 }
 
 export interface Position extends TopicPartition, Notes {

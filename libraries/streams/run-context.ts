@@ -6,6 +6,7 @@ import type { Cluster } from '../client/cluster.ts'
 import type { KeepAlive, KeepAliveOptions } from '../client/keep-alive/keep-alive.ts'
 import type { Log } from '../client/observe/log.ts'
 import type { Tracer } from '../client/observe/tracing.ts'
+import type { Checkpoints } from './checkpoints.ts'
 import type { Definition } from './graph/definition.ts'
 import type { AppMetrics } from './metrics.ts'
 import type { StoredTopology } from './stored-topology.ts'
@@ -56,6 +57,7 @@ export interface RunContext {
   readonly tasks: Tasks
   readonly topics: TopicWatch
   readonly topology: StoredTopology
+  readonly checkpoints: Checkpoints
   readonly stats: AppMetrics
   readonly phase: Phase
   readonly isClosed: boolean

@@ -11,6 +11,7 @@ import { RepeatedLine } from '../../base/repeated-line.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { isTransient } from '../client/retry.ts'
 import { Assignment } from './assignment.ts'
+import { Checkpoints } from './checkpoints.ts'
 import { isUnknownTopic, missingInput, withExplanation } from './error-messages.ts'
 import { GlobalReader } from './global-reader.ts'
 import type { Definition } from './graph/definition.ts'
@@ -49,6 +50,7 @@ export class Run implements RunContext {
   readonly tasks: Tasks
   readonly topics: TopicWatch
   readonly topology: StoredTopology
+  readonly checkpoints: Checkpoints
   readonly stats = new AppMetrics()
   phase: Phase = { name: 'created' }
   readonly #assignment: Assignment
@@ -61,6 +63,7 @@ export class Run implements RunContext {
     this.cluster = cluster
     this.app = app
     this.options = options
+    this.checkpoints = new Checkpoints(cluster, app)
     this.topology = new StoredTopology(cluster, app, options.log)
     this.topics = new TopicWatch(cluster, app, this.topology, options.log)
     this.tasks = this.#makeTasks()
@@ -129,7 +132,7 @@ export class Run implements RunContext {
 
   /** Checks and creates the topics. It may be repeated after an error. */
   async prepare(): Promise<void> {
-    await this.topology.check(this.tasks.waiter)
+    await this.topology.check(this.tasks.waiter, this.checkpoints)
     await this.topics.prepare()
     this.#enter({ name: 'starting' })
   }

@@ -1,15 +1,17 @@
 /** Keeps the description of an application in the cluster, and checks each release against it. */
 import { bytesOf } from '../../base/byte-text.ts'
-import { messageOf, UserError } from '../../base/errors.ts'
 import { TOPIC_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
 import { ZERO_UUID } from '../../base/wire/schema.ts'
 import { topicExists } from '../client/admin/setup.ts'
+import { conflict, reprocessAdvice } from '../client/admin/stream-apps.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { hasCode } from '../client/errors.ts'
 import type { Log } from '../client/observe/log.ts'
 import { Producer } from '../client/producer.ts'
-import { logRecreated } from './error-messages.ts'
-import { type Definition, inputsOf, startAtOf } from './graph/definition.ts'
+import type { Checkpoints } from './checkpoints.ts'
+import { lostTopic } from './error-messages.ts'
+import { isDeclared } from './graph/dataflow.ts'
+import { type Definition, hasState, inputsOf, isPinned, startAtOf } from './graph/definition.ts'
 import { internalTopicsOf } from './graph/topics.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
 import type { Position, TopicPartition } from './partition.ts'
@@ -34,6 +36,10 @@ import {
 } from './topology.ts'
 
 const KEY = 'topology'
+/** The checkpoint topic is described like a store, by which commands find it. */
+const CHECKPOINTS = '__offsets'
+const CHECKPOINT_STORE = { form: 'checkpoints', keys: '' }
+const idKeyOf = (topic: string): string => `id ${topic}`
 const REPARTITION = /-(repartition|subscription-(registration|response)-topic)$/
 const startIdOf = (topic: string): string => `${topic} start`
 
@@ -48,6 +54,7 @@ export class StoredTopology {
   /** The notes that have not been written. They wait until the program has started. */
   readonly #notes = new Map<string, string>()
   #isConfirmed = false
+  #isPrepared = false
   #followers: readonly string[] = []
 
   constructor(cluster: Cluster, app: Definition, log: Log) {
@@ -61,17 +68,17 @@ export class StoredTopology {
    * Compares the program with the stored description and state, and writes nothing unless it fits.
    * Call this before the internal topics are created. Throws UserError, KafkaError or ClientError.
    */
-  async check(waiter: SchemaWaiter): Promise<void> {
+  async check(waiter: SchemaWaiter, checkpoints: Checkpoints): Promise<void> {
     const [cluster, app] = [this.#cluster, this.#app]
     for (const topic of inputsOf(app)) if (!this.#isOwn(topic)) await cluster.refresh(topic)
-    const positions = await committedPositions(cluster, app)
-    const topics = stateTopicsOf(app)
     await this.refresh()
-    const text = this.#stored.get(KEY)
+    const stored = JSON.parse(this.#stored.get(KEY) ?? '{}') as Topology
+    const positions = await this.#checkedPositions(stored, checkpoints)
+    await this.#checkInternalTopics(stored, positions)
+    const topics = stateTopicsOf(app)
     const existing = await Promise.all(topics.map((topic) => this.#exists(topic)))
     // Without offsets there is no state yet, whichever topics an administrator has created.
     const hasRun = positions.some(({ offset }) => offset > 0)
-    const stored = JSON.parse(text ?? '{}') as Topology
     const exists = (topic: string) => !hasRun || existing[topics.indexOf(topic)] === true
     const next = compareTopology(app, {
       stored: hasRun ? stored : {},
@@ -85,7 +92,12 @@ export class StoredTopology {
     })
     const deps = { cluster, waiter, exists: (topic: string) => this.#exists(topic) }
     await checkKeyFunctions(deps, app, positions)
-    this.topology = { ...next, ...(await this.#startsOf(stored, positions)) }
+    const starts = await this.#startsOf(stored, positions)
+    this.topology = {
+      ...next,
+      ...starts,
+      ...(hasState(app) && { [CHECKPOINTS]: CHECKPOINT_STORE }),
+    }
     this.#followers = addedFollowersOf(app, next)
     // Once its topics exist, nothing else tells that an operator is new.
     const added = Object.entries(next).filter(([name, { addedCount }]) => {
@@ -94,7 +106,54 @@ export class StoredTopology {
     if (added.length === 0) return
     const unknown = Object.entries(next).filter(([name]) => newNamesOf(app, exists).includes(name))
     const topology = { ...stored, ...Object.fromEntries([...unknown, ...added]) }
-    await this.#write([[KEY, JSON.stringify(topology)]])
+    // A topic that has yet to be created must not be taken for one that was deleted.
+    const missing = topics.filter((topic) => !exists(topic) && this.#stored.has(idKeyOf(topic)))
+    const ids = missing.map((topic) => [idKeyOf(topic), ''] as const)
+    await this.#write([...ids, [KEY, JSON.stringify(topology)]])
+  }
+
+  /** Returns the positions of the group. Throws UserError if state has outlived them. */
+  async #checkedPositions(stored: Topology, checkpoints: Checkpoints): Promise<Position[]> {
+    const [cluster, app] = [this.#cluster, this.#app]
+    // A release that writes no checkpoints marks them as removed, and leaves them out of date.
+    const hasCheckpoints = hasState(app) && stored[CHECKPOINTS]?.isRemoved !== true
+    if (hasCheckpoints && (await this.#exists(checkpoints.topic))) await checkpoints.read()
+    const positions = await committedPositions(cluster, app)
+    const inputs = inputsOf(app).filter((topic) => !this.#isOwn(topic))
+    checkpoints.checkPresent(positions, inputs)
+    if (positions.length > 0 || !checkpoints.isEmpty) return positions
+    for (const { store } of app.parts.flatMap(({ stores }) => stores)) {
+      if (store!.isCopy || !(await this.#hasEntries(store!.changelog))) continue
+      // Another instance may have started meanwhile.
+      const later = await committedPositions(cluster, app)
+      if (later.length > 0) return later
+      throw conflict(
+        `${app.name} has state in ${store!.changelog}, but its group has no offsets, so it would ` +
+          'count records twice. If you know where it stopped, set the offsets with ' +
+          `\`npx odradek group reset\`. ${reprocessAdvice(app.name)}`,
+      )
+    }
+    return positions
+  }
+
+  /** Throws UserError if a topic that the last release used has been deleted or replaced. */
+  async #checkInternalTopics(stored: Topology, positions: readonly Position[]): Promise<void> {
+    const app = this.#app
+    if (!positions.some(({ offset }) => offset > 0)) return
+    const current = Object.entries(stored).filter(([, { isRemoved }]) => !isRemoved)
+    const read = current.flatMap(([, { keys }]) => keys.split(', '))
+    const changelogs = internalTopicsOf(app, ({ name, isCopy }) => {
+      if (isCopy) return positions.some(({ loggedAs }) => loggedAs === name)
+      return current.some(([one]) => one === name)
+    }).filter((topic) => !this.#isOwn(topic) || read.includes(topic))
+    const isSame = (topic: string) => this.noteOf(idKeyOf(topic)) === this.#cluster.known(topic)?.id
+    for (const topic of changelogs) {
+      if (!this.noteOf(idKeyOf(topic))) continue
+      if (!(await this.#exists(topic))) throw lostTopic(app, topic)
+      await Promise.all([topic, this.#topic].map((one) => this.#cluster.refresh(one)))
+      // In a restored or mirrored cluster, all topics have new IDs.
+      if (isSame(this.#topic) && !isSame(topic)) throw lostTopic(app, topic)
+    }
   }
 
   /** Notes the partitions that begin at their end, as those that are added later must not. */
@@ -119,7 +178,8 @@ export class StoredTopology {
 
   /** Returns a position as this program commits it. */
   noted(position: Position): Position {
-    return { ...position, followers: this.#followers.length > 0 ? this.#followers : undefined }
+    const followers = this.#followers.length > 0 ? this.#followers : undefined
+    return { ...position, followers, isPinned: isPinned(this.#app, position.topic) || undefined }
   }
 
   /**
@@ -137,19 +197,20 @@ export class StoredTopology {
   async confirm(): Promise<void> {
     if (Object.keys(this.topology).length === 0) return
     this.#notes.set(KEY, JSON.stringify(this.topology))
-    for (const topic of new Set([...inputsOf(this.#app), ...internalTopicsOf(this.#app)])) {
-      this.#compareId(topic)
+    const app = this.#app
+    await this.#prepareTopic()
+    for (const topic of [...inputsOf(app), ...internalTopicsOf(app), this.#topic]) {
+      const id = this.#cluster.known(topic)?.id ?? ZERO_UUID
+      if (id !== ZERO_UUID) this.#notes.set(idKeyOf(topic), id)
+    }
+    // `odradek streams reset` needs the inputs that the application writes itself.
+    const nodes = app.parts.flatMap((part) => part.nodes)
+    for (const topic of inputsOf(app)) {
+      const isWritten = !this.#isOwn(topic) && nodes.some((node) => isDeclared(node, topic))
+      if (isWritten) this.#notes.set(`writes ${topic}`, '')
     }
     this.#isConfirmed = true
     await this.#writeNotes()
-  }
-
-  /** A new ID stops nothing, because a topic that was restored or mirrored has one too. */
-  #compareId(topic: string): void {
-    const id = this.#cluster.known(topic)?.id ?? ZERO_UUID
-    if (id === ZERO_UUID) return
-    if ((this.noteOf(`id ${topic}`) ?? id) !== id) logRecreated(this.#log, this.#app, topic)
-    this.#notes.set(`id ${topic}`, id)
   }
 
   /** Returns a fact that is stored beside the description, where other releases leave it alone. */
@@ -167,15 +228,9 @@ export class StoredTopology {
   }
 
   async #writeNotes(): Promise<void> {
-    try {
-      const notes = [...this.#notes]
-      await this.#write(notes)
-      for (const [key] of notes) this.#notes.delete(key)
-    } catch (error) {
-      if (!(error instanceof UserError || hasCode(error, [TOPIC_AUTHORIZATION_FAILED]))) throw error
-      const text = `${this.#app.name} cannot compare later releases with this one`
-      this.#log(`${text}: ${messageOf(error)}`, { event: 'streams.topology_not_stored' })
-    }
+    const notes = [...this.#notes]
+    await this.#write(notes)
+    for (const [key] of notes) this.#notes.delete(key)
   }
 
   /** Returns the committed records of the topic, by key. */
@@ -229,12 +284,18 @@ export class StoredTopology {
     }
   }
 
-  async #write(entries: readonly (readonly [key: string, text: string])[]): Promise<void> {
-    const changed = entries.filter(([key, text]) => this.#stored.get(key) !== text)
-    if (changed.length === 0) return
+  async #prepareTopic(): Promise<void> {
+    if (this.#isPrepared) return
     const own = { name: this.#topic, partitions: 1, configs: { 'cleanup.policy': 'compact' } }
     await prepareInternalTopic(this.#cluster, own, this.#log)
     await partitionsOfMade(this.#cluster, this.#topic)
+    this.#isPrepared = true
+  }
+
+  async #write(entries: readonly (readonly [key: string, text: string])[]): Promise<void> {
+    const changed = entries.filter(([key, text]) => this.#stored.get(key) !== text)
+    if (changed.length === 0) return
+    await this.#prepareTopic()
     const records = changed.map(([key, text]) => {
       return { key: Buffer.from(key), value: Buffer.from(text), partition: 0 }
     })

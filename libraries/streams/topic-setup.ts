@@ -1,10 +1,11 @@
 /** Validates an application's topics and creates its internal topics. */
-import { UserError } from '../../base/errors.ts'
+
 import { topicExists } from '../client/admin/setup.ts'
+import { CHECKPOINTS_SUFFIX, conflict, growthAdvice } from '../client/admin/stream-apps.ts'
 import type { Cluster, TopicOptions } from '../client/cluster.ts'
 import type { Log } from '../client/observe/log.ts'
 import { isUnknownTopic, missingTopic } from './error-messages.ts'
-import type { Definition } from './graph/definition.ts'
+import { type Definition, hasState } from './graph/definition.ts'
 import { ownTopics, rowTopicsOf } from './graph/topics.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
 import type { Store } from './stores/store.ts'
@@ -12,6 +13,9 @@ import { hasHiddenSettings } from './topic-setting.ts'
 
 /** Kafka's default limit on a request, so that it is not below the broker's limit on a record. */
 const ANY_SIZE = { 'max.message.bytes': String(100 * 1024 * 1024) }
+
+/** Every start reads the checkpoints, and compaction skips the segment that is being written. */
+const SMALL_SEGMENTS = { 'segment.bytes': String(4 * 1024 * 1024) }
 
 /** Checks and creates the application's topics. Throws UserError, KafkaError or ClientError. */
 export async function prepareTopics(
@@ -41,13 +45,14 @@ export async function prepareTopics(
     await prepareInternalTopic(cluster, own, log, isFixed ? ANY_SIZE : undefined)
     const count = await partitionsOfMade(cluster, name)
     if (count === partitions) continue
-    throw new UserError(
-      `${mismatchOf(app, name, count, partitions)}, so its keys no longer match. ` +
-        `Start over under a new name: app('${app.name}-2', ...)`,
-      1,
-      { code: 'conflict' },
-    )
+    const mismatch = mismatchOf(app, name, count, partitions)
+    throw conflict(`${mismatch}, so its keys no longer match. ${growthAdvice(app.name)}`)
   }
+  if (!hasState(app)) return
+  const name = app.name + CHECKPOINTS_SUFFIX
+  const own = { name, partitions: 1, configs: { 'cleanup.policy': 'compact' } }
+  await prepareInternalTopic(cluster, own, log, SMALL_SEGMENTS)
+  await partitionsOfMade(cluster, name)
 }
 
 /** Describes an internal topic that has `count` partitions but needs `wanted`. */

@@ -53,7 +53,7 @@ export function addResetCommand(group: Command): void {
         const requests = remoteRequests(cluster)
         const isShare = (await findShareGroup(requests, name)) !== undefined
         const current = await groupOffsets(requests, { name, isShare })
-        const steps = await planReset(requests, current, to, options.topic?.map(selectionOf))
+        const steps = await planReset(requests, name, current, to, options.topic?.map(selectionOf))
         if (steps.length === 0) {
           const message = `group ${name} has no committed offsets; specify a topic with --topic`
           throw new UserError(message, EXIT.notFound)

@@ -5,13 +5,16 @@ import { commandOf } from '../../../base/shell-command.ts'
 import { groupOffsets } from '../../../libraries/client/admin/offsets.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { topicExists } from '../../../libraries/client/admin/setup.ts'
+import {
+  CHECKPOINTS_SUFFIX,
+  TOPOLOGY_SUFFIX as TOPOLOGY,
+} from '../../../libraries/client/admin/stream-apps.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { printStatus } from '../../output.ts'
 
 /** Internal topics are named as in Kafka Streams, such as `APP-NAME-changelog`. */
 const INTERNAL = /-(changelog|repartition|subscription-(registration|response)-topic)$/
-const TOPOLOGY = '-__topology-changelog'
 
 /** The operators that an application has or has had, by name (libraries/streams/topology.ts). */
 type Topology = Record<string, { form: string; keys: string; isRemoved?: true }>
@@ -85,7 +88,13 @@ export async function provenTopics(cluster: Cluster, app: string, groups: readon
   for (const topic of [...inputs, ...used]) {
     if (topic.startsWith(`${app}-`) && !topic.endsWith('-changelog')) named.add(topic)
   }
-  const proven = [...visible.flatMap(({ name }) => (named.has(name) ? name : [])), ...last]
+  // While any state remains, its checkpoints keep the application from starting.
+  if (visible.some(({ name }) => name === app + CHECKPOINTS_SUFFIX))
+    last.unshift(app + CHECKPOINTS_SUFFIX)
+  const others = visible.flatMap(({ name }) =>
+    named.has(name) && !last.includes(name) ? name : [],
+  )
+  const proven = [...others, ...last]
   const unproven = visible
     .flatMap((one) => (one.app === app ? one.name : []))
     .filter((name) => !proven.includes(name) && !inputs.includes(name))
@@ -102,7 +111,7 @@ export async function provenTopics(cluster: Cluster, app: string, groups: readon
   return proven
 }
 
-async function hasRecords(cluster: Cluster, topics: readonly string[]): Promise<boolean> {
+export async function hasRecords(cluster: Cluster, topics: readonly string[]): Promise<boolean> {
   const fetcher = new Fetcher(cluster, { startAt: 'earliest' })
   for (const topic of topics) {
     for (const partition of (await cluster.topic(topic)).partitions.keys()) {
@@ -115,14 +124,16 @@ async function hasRecords(cluster: Cluster, topics: readonly string[]): Promise<
 
 /**
  * Merges the stored versions, so that the stores of earlier releases are included. `ids` has the
- * noted IDs of the application's input and internal topics, which outlast its offsets.
+ * noted IDs of the application's input and internal topics, which outlast its offsets. `written`
+ * has the input topics that it also writes.
  */
-async function readTopology(cluster: Cluster, topic: string) {
+export async function readTopology(cluster: Cluster, topic: string) {
   const fetcher = new Fetcher(cluster, { startAt: 'earliest' })
   const endOffset = await fetcher.offset(topic, 0, 'latest')
   await fetcher.assign([{ topic, partition: 0 }])
   let topology: Topology | undefined
   const ids = new Map<string, string>()
+  const written = new Set<string>()
   while (fetcher.positions()[0]!.offset < endOffset) {
     for (const { key, value } of await fetcher.poll()) {
       if (String(key) === 'topology') {
@@ -130,7 +141,8 @@ async function readTopology(cluster: Cluster, topic: string) {
         topology = { ...topology, ...JSON.parse(String(value)) }
       }
       if (String(key).startsWith('id ')) ids.set(String(key).slice('id '.length), String(value))
+      if (String(key).startsWith('writes ')) written.add(String(key).slice('writes '.length))
     }
   }
-  return { topology, ids }
+  return { topology, ids, written }
 }

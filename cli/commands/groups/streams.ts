@@ -1,10 +1,11 @@
-/** odradek streams list|describe|lag|reset: manages applications built with odradek/streams. */
+/** odradek streams: manages applications built with odradek/streams. */
 
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import { GROUP_ID_NOT_FOUND } from '../../../base/wire/errors.ts'
 import { deleteGroup, describeGroup, groupsOfNode } from '../../../libraries/client/admin/groups.ts'
 import { groupLag } from '../../../libraries/client/admin/lag.ts'
+import { applyWholeReset } from '../../../libraries/client/admin/offsets.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { hasCode } from '../../../libraries/client/errors.ts'
@@ -13,6 +14,7 @@ import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../
 import { ask } from '../../confirm.ts'
 import { type Format, print, printRows, printStatus } from '../../output.ts'
 import { removeTopics } from '../topics/remove-topics.ts'
+import { checkCanRebuild, planResume } from './streams-state.ts'
 import { likelyTopics, provenTopics, topicsOf } from './streams-topics.ts'
 
 interface Found {
@@ -23,7 +25,7 @@ interface Found {
 export function addStreamsCommands(program: Command): void {
   const streams = program
     .command('streams')
-    .description('Inspect or reset stream processing applications (odradek/streams)')
+    .description('Inspect, reset or delete stream processing applications (odradek/streams)')
   withSharedOptions(
     streams
       .command('list')
@@ -47,14 +49,30 @@ export function addStreamsCommands(program: Command): void {
     streams
       .command('reset <app>')
       .description(
-        'Delete the committed offsets and the changelog and repartition topics of a stopped ' +
-          'application, so that it starts from scratch',
+        'Delete the offsets and the state of a stopped application whose input can rebuild them, ' +
+          'so that it starts from scratch',
       ),
   )
     .option('--yes', 'Do not ask for confirmation')
     .action((app: string, options: SharedOptions & { yes?: boolean }) =>
-      withCluster(options, (cluster) => reset(cluster, app, options.yes === true)),
+      withCluster(options, (cluster) => remove(cluster, app, 'reset', options.yes === true)),
     )
+  withSharedOptions(
+    streams
+      .command('delete <app>')
+      .description('Delete the offsets and the state of a stopped application for good'),
+  )
+    .option('--yes', 'Do not ask for confirmation')
+    .action((app: string, options: SharedOptions & { yes?: boolean }) =>
+      withCluster(options, (cluster) => remove(cluster, app, 'delete', options.yes === true)),
+    )
+  withSharedOptions(
+    streams
+      .command('resume <app>')
+      .description('Restore the expired, deleted or rewound offsets of a stopped application'),
+  ).action((app: string, options: SharedOptions) =>
+    withCluster(options, (cluster) => resume(cluster, app)),
+  )
 }
 
 async function list(cluster: Cluster, format: Format): Promise<void> {
@@ -124,20 +142,37 @@ async function lag(cluster: Cluster, app: string, format: Format): Promise<void>
   )
 }
 
-async function reset(cluster: Cluster, app: string, isConfirmed: boolean): Promise<void> {
+async function resume(cluster: Cluster, app: string): Promise<void> {
+  const steps = await planResume(cluster, app)
+  const group = { name: app, isShare: false }
+  if (steps.length > 0) await applyWholeReset(remoteRequests(cluster), group, steps)
+  printStatus(`the offsets of ${app} match its state; restored: ${steps.length}`)
+}
+
+async function remove(
+  cluster: Cluster,
+  app: string,
+  verb: 'reset' | 'delete',
+  isConfirmed: boolean,
+): Promise<void> {
   const topics = await provenTopics(cluster, app, await allGroups(cluster))
   const found = await find(cluster, app, topics.length > 0)
   if (found.processes.length > 0) {
     const processes = found.processes.map(({ clientHost }) => clientHost).join(', ')
     throw new UserError(`application ${app} is running (${processes}); stop it and try again`)
   }
+  if (verb === 'reset') await checkCanRebuild(cluster, app, topics)
   const what = ['the committed offsets', ...topics].join(', ')
-  await ask(`reset application ${app} by deleting ${what}?`, isConfirmed)
+  await ask(`${verb} application ${app} by deleting ${what}?`, isConfirmed)
   // An interrupted earlier reset may have deleted the group already.
   await deleteGroup(remoteRequests(cluster), app).catch(unlessMissing)
   // The topology goes only after the topics that it names, so that a reset can be repeated.
   for (const topic of topics) await removeTopics(cluster, [topic])
-  printStatus(`reset application ${app}; it will start from scratch`)
+  printStatus(
+    verb === 'reset'
+      ? `reset application ${app}; it will start from scratch`
+      : `deleted application ${app}`,
+  )
 }
 
 /** Describes an application's group. With `isKnown` (it has topics), the group may be missing. */

@@ -5,6 +5,7 @@ import { UserError } from '../../../base/errors.ts'
 import { plainValue } from '../../../http/cluster/setting-units.ts'
 import { alterConfigs, readConfigs } from '../../../libraries/client/admin/configs.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import { checkCanGrow } from '../../../libraries/client/admin/stream-apps.ts'
 import { createTopics, growTopic } from '../../../libraries/client/admin/topics.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { ClientError, check, KafkaError } from '../../../libraries/client/errors.ts'
@@ -208,6 +209,9 @@ function addAlter(topic: Command): void {
           const requests = remoteRequests(cluster)
           const resets = (options.deleteConfig ?? []).map((key) => [key, null] as const)
           const changes = [...(options.config ?? []).map(splitSetting), ...resets]
+          // A rejected partition count must leave the settings unchanged.
+          if (changes.length > 0 && options.partitions !== undefined)
+            await checkCanGrow(requests, name)
           if (changes.length > 0)
             await alter(
               cluster,

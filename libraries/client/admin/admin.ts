@@ -350,7 +350,13 @@ async function resetOffsets(
     : offsetSpecOf('to', to)
   const group = await groupOf(requests, name)
   const selection = topic === undefined ? undefined : [{ topic: nameOf(topic), partitions }]
-  const steps = await planReset(requests, await groupOffsets(requests, group), target, selection)
+  const steps = await planReset(
+    requests,
+    name,
+    await groupOffsets(requests, group),
+    target,
+    selection,
+  )
   if (steps.length === 0)
     throw new UserError(`group ${name} has no offsets to reset; specify a topic`, 1, {
       code: 'missing',

@@ -15,6 +15,7 @@ import { check, KafkaError } from '../errors.ts'
 import { byTopic, commitTopicsOf, isCoordinatorElsewhere } from '../group/offsets.ts'
 import { lookUpOffsets, lookUpRanges } from './offset-lookup.ts'
 import { type AdminRequests, ask, succeeded, type Target } from './requests.ts'
+import { checkedMoves } from './stream-apps.ts'
 import type { GroupOffset } from './types.ts'
 
 /** A group, and whether it is a share group, whose offsets have requests of their own. */
@@ -114,9 +115,11 @@ export function inPartitionOrder(a: Assigned, b: Assigned): number {
 /**
  * Returns the new offsets, each within its partition's range. Without a `selection`, it covers the
  * partitions in `current`, where -1 means no offset, so the result may be empty. Changes nothing.
+ * Throws UserError if the group is a stream application whose state does not allow the reset.
  */
 export async function planReset(
   requests: AdminRequests,
+  group: string,
   current: readonly GroupOffset[],
   to: ResetTarget,
   selection?: readonly Selection[],
@@ -145,7 +148,7 @@ export async function planReset(
       steps.push({ ...step, next: Math.min(Math.max(wanted, start), end) })
     }
   }
-  return steps
+  return checkedMoves(requests, group, steps)
 }
 
 async function selected(

@@ -17,6 +17,7 @@ import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import { check, hasCode } from '../errors.ts'
 import { readConfigs } from './configs.ts'
 import { type AdminRequests, askOnce, found, ifMissing, succeeded } from './requests.ts'
+import { checkCanGrow } from './stream-apps.ts'
 import type { Configs, TopicDescription } from './types.ts'
 
 export interface NewTopic {
@@ -147,7 +148,7 @@ export async function deleteTopic(requests: AdminRequests, name: string): Promis
   return { name, oldId: topicId, newId: ZERO_UUID }
 }
 
-/** Raises the number of partitions to `count`. */
+/** Raises the number of partitions to `count`, unless a stream application depends on it. */
 export async function growTopic(
   requests: AdminRequests,
   name: string,
@@ -157,6 +158,7 @@ export async function growTopic(
   const topics = [{ name, count, assignments: null }]
   const body = { topics, timeoutMs: requests.timeoutMs, validateOnly }
   const wasGrown = ((await topicBefore(requests, name))?.partitions.length ?? 0) >= count
+  if (!wasGrown) await checkCanGrow(requests, name)
   return askOnce(
     requests,
     { to: 'controller', api: createPartitions, body },

@@ -2,7 +2,7 @@
 
 import type { Reader } from '../../client/keep-alive/activity.ts'
 import type { Store } from '../stores/store.ts'
-import { type Part, type Source, topicsOf } from './graph.ts'
+import { type Node, type Part, type Source, topicsOf } from './graph.ts'
 import type { ValueGuard } from './value-guard.ts'
 
 export interface Definition {
@@ -16,6 +16,25 @@ export interface Definition {
   readonly guards: ReadonlyMap<string, ValueGuard>
   /** The handlers that have been seen to send to an input topic, as `HANDLER TOPIC`. */
   readonly loops: Set<string>
+  /** See `StartOptions.accept`. */
+  readonly accepted?: readonly string[] | undefined
+}
+
+export function hasState({ parts }: Definition): boolean {
+  return parts.some(({ stores }) => stores.length > 0)
+}
+
+/** Returns the nodes that read a topic. */
+export function sourcesOf({ parts }: Definition, topic: string): Node[] {
+  return parts.flatMap(({ sources }) =>
+    sources.filter(({ source }) => source!.topic.name === topic),
+  )
+}
+
+/** Whether state or a repartition topic must have as many partitions as a topic. */
+export function isPinned({ parts }: Definition, topic: string): boolean {
+  const part = parts.find((one) => topicsOf(one).includes(topic))!
+  return part.stores.length > 0 || part.sources.some(({ source }) => source!.isOwn)
 }
 
 /**

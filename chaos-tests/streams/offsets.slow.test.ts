@@ -1,0 +1,262 @@
+/** Tests on a simulated cluster that state and offsets move together, or the application stops. */
+import assert from 'node:assert/strict'
+import { SimRandom } from '../../base/sim/random.ts'
+import { seeds, shortOrLong } from '../../base/testing/test-run.ts'
+import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
+import { createPartitions } from '../../base/wire/messages/37-create-partitions.ts'
+import { checkCanRebuild, planResume } from '../../cli/commands/groups/streams-state.ts'
+import { provenTopics } from '../../cli/commands/groups/streams-topics.ts'
+import { adminOf } from '../../libraries/client/admin/admin.ts'
+import { deleteOffsets } from '../../libraries/client/admin/groups.ts'
+import { applyWholeReset } from '../../libraries/client/admin/offsets.ts'
+import { remoteRequests } from '../../libraries/client/admin/requests.ts'
+import { type App, app, json, string, topic } from '../../libraries/streams/app.ts'
+import { Site } from './backlog/site.ts'
+
+const numbers = (name: string) => topic(name, { key: string, value: json<number>() })
+const [usage, out] = [numbers('usage'), numbers('out')]
+const KEYS = [...'abcdefgh']
+const GROUP = { name: 'meter', isShare: false }
+
+const meter = (isRekeyed = false, name = 'meter') =>
+  app(name, (t) => {
+    const read = t.stream(usage)
+    const keyed = isRekeyed ? read.keyBy('by-key', (_, key) => key, string) : read
+    return { sums: keyed.reduce('sums', (a, b) => a + b) }
+  })
+
+class Stage {
+  readonly site: Site
+  readonly admin
+  readonly requests
+  /** The number of records that have been written for each key. */
+  total = 0
+  #starts = 0
+
+  constructor(site: Site) {
+    this.site = site
+    this.admin = adminOf(site.client, new SimRandom('admin'))
+    this.requests = remoteRequests(site.client)
+  }
+
+  ask<T>(promise: Promise<T>): Promise<T> {
+    return this.site.all.ask(promise)
+  }
+
+  async write(rounds: number): Promise<void> {
+    const round = KEYS.map((key) => ({ key, value: 1 }))
+    await this.site.write('usage', Array.from({ length: rounds }, () => round).flat())
+    this.total += rounds
+  }
+
+  /** Runs a program on a new machine, compares its sums, and stops it. */
+  async expect(program: ReturnType<typeof meter>, total = this.total): Promise<void> {
+    const name = `host-${this.#starts++}`
+    const run = await this.site.start(name, () => program)
+    await this.site.runFor(15_000)
+    const { sums } = run.queries.storesOf(program.made)
+    for (const key of KEYS) assert.equal(await sums.get(key), total)
+    await this.site.stop(name)
+  }
+
+  async expectStop(program: App, message: RegExp): Promise<void> {
+    const name = `host-${this.#starts++}`
+    const running = this.site.launch(name, () => program).then((run) => run.finished)
+    await assert.rejects(this.ask(running), message)
+    await this.ask(this.site.running.get(name)!.end())
+    this.site.running.delete(name)
+  }
+
+  /** Commits an offset without metadata or checks, as Kafka's tools do. */
+  setOffset(partition: number, next: number, metadata = ''): Promise<void> {
+    const step = { topic: 'usage', partition, next, metadata, current: null, start: 0, end: next }
+    return this.ask(applyWholeReset(this.requests, GROUP, [step]))
+  }
+
+  async resume(): Promise<void> {
+    const steps = await this.ask(planResume(this.site.client, 'meter'))
+    await this.ask(applyWholeReset(this.requests, GROUP, steps))
+  }
+
+  async expire(offset: number, partition = 0): Promise<void> {
+    const topics = [{ name: 'usage', partitions: [{ partitionIndex: partition, offset }] }]
+    await this.ask(this.site.client.request(1, deleteRecords, { topics, timeoutMs: 5000 }))
+  }
+
+  async checkReset(): Promise<void> {
+    const own = await this.ask(provenTopics(this.site.client, 'meter', []))
+    await this.ask(checkCanRebuild(this.site.client, 'meter', own))
+  }
+
+  async recreate(name: string): Promise<void> {
+    await this.ask(this.admin.deleteTopics([name]))
+    await this.site.create(name, 1, name === 'usage' ? {} : { 'cleanup.policy': 'compact' })
+  }
+}
+
+function play(seed: string, partitions: number, scenario: (stage: Stage) => Promise<void>) {
+  return Site.play(seed, async (site) => {
+    for (const name of ['usage', 'out']) await site.create(name, partitions)
+    await scenario(new Stage(site))
+  })
+}
+
+describe('the state and the offsets of a stream application', () => {
+  for (const seed of seeds(shortOrLong(4, 24), 1)) {
+    it(`stay together through deletions, rewinds and crashes (seed ${seed})`, () =>
+      play(`offsets ${seed}`, 2, async (stage) => {
+        const { site, admin } = stage
+        const random = site.all.cluster.sim.random.split('incidents')
+        const program = meter(seed % 2 === 0)
+        const isExact = seed % 4 < 2
+        if (!isExact) site.guarantee = 'at-least-once'
+        const incidents = [
+          () => stage.ask(admin.deleteGroups(['meter'])),
+          () => stage.ask(deleteOffsets(stage.requests, 'meter', 'usage', 2)),
+          () => stage.setOffset(random.below(2), random.below(2)),
+        ]
+        for (const [at, incident] of incidents.entries()) {
+          await stage.write(random.between(3, 20))
+          if (isExact) {
+            await site.start(`killed-${at}`, () => program)
+            await site.runFor(random.between(90, 130))
+            site.kill(`killed-${at}`)
+          }
+          await stage.expect(program)
+          await incident()
+          await stage.write(1)
+          await stage.expectStop(program, /would count records twice.*streams resume meter/)
+          await stage.resume()
+        }
+        await stage.expect(program)
+      }))
+  }
+
+  it('are compared when a restore of the input returns an earlier commit', () =>
+    play('earlier', 1, async (stage) => {
+      await stage.write(5)
+      await stage.expect(meter())
+      await stage.setOffset(0, 16, 'meter-0123 5 5')
+      await stage.expectStop(meter(), /up to offset 40, but its group is at offset 16/)
+    }))
+
+  it('are compared without checkpoints, if the group has no offsets at all', () =>
+    play('none', 1, async (stage) => {
+      await stage.write(5)
+      await stage.expect(meter())
+      await stage.ask(stage.admin.deleteTopics(['meter-__offsets-changelog']))
+      await stage.ask(stage.admin.deleteGroups(['meter']))
+      await stage.expectStop(meter(), /has state in meter-sums-changelog/)
+      await stage.ask(stage.admin.resetOffsets('meter', { topic: 'usage', to: 'latest' }))
+      await stage.write(1)
+      await stage.expect(meter())
+    }))
+
+  it('are not rewound by the admin client, unless there is no state', () =>
+    play('rewind', 1, async (stage) => {
+      const { site, admin } = stage
+      await stage.write(5)
+      await stage.expect(meter())
+      const rewind = (name: string) => stage.ask(admin.resetOffsets(name, { to: 'earliest' }))
+      await assert.rejects(rewind('meter'), /meter is a stream application/)
+      const copy = () => app('copy', (t) => t.stream(usage, { startAt: 'latest' }).to(out))
+      await site.start('a', copy)
+      await site.runFor(1000)
+      await site.stop('a')
+      await rewind('copy')
+      await site.start('a', copy)
+      assert.equal((await site.read('out', 40)).length, 40)
+    }))
+
+  it('stop at unread records that retention has deleted, until the offsets move', () =>
+    play('gap', 1, async (stage) => {
+      await stage.write(2)
+      await stage.expect(meter())
+      await stage.checkReset()
+      // Retention of records that have been read is no gap.
+      await stage.expire(16)
+      await stage.write(1)
+      await stage.expect(meter())
+      await assert.rejects(stage.checkReset(), /usage-0 before offset 16 were deleted/)
+      await stage.write(10)
+      await stage.expire(88)
+      for (const _ of [1, 2]) await stage.expectStop(meter(), /offsets 24 to 87 of usage-0/)
+      const where = { topic: 'usage', partitions: [0] }
+      await stage.ask(stage.admin.resetOffsets('meter', { ...where, to: 'earliest' }))
+      await stage.expect(meter(), 5)
+    }))
+
+  it('stop at an offset past the end of the log, until it moves to that end', () =>
+    play('truncated', 1, async (stage) => {
+      await stage.write(2)
+      await stage.expect(meter())
+      await stage.setOffset(0, 100)
+      await stage.expectStop(meter(), /usage-0 ends before offset 100/)
+      await stage.ask(stage.admin.resetOffsets('meter', { to: 'latest' }))
+      await stage.write(1)
+      await stage.expect(meter())
+    }))
+
+  for (const isRunning of [false, true]) {
+    const when = isRunning ? 'while it runs' : 'while it is stopped'
+    const recreate = async (stage: Stage, name: string, message: RegExp) => {
+      await stage.write(2)
+      await stage.expect(meter())
+      const run = isRunning ? await stage.site.start('a', () => meter()) : undefined
+      await stage.recreate(name)
+      await stage.ask(stage.site.client.refresh('usage'))
+      await stage.write(3)
+      if (run !== undefined) await assert.rejects(stage.ask(run.finished), message)
+      await stage.expectStop(meter(), message)
+    }
+
+    it(`need a decision about an input that is recreated ${when}`, () =>
+      play('recreated', 1, async (stage) => {
+        await recreate(stage, 'usage', /topic usage was recreated or restored/)
+        await stage.ask(deleteOffsets(stage.requests, 'meter', 'usage', 1))
+        await stage.ask(stage.admin.resetOffsets('meter', { topic: 'usage', to: 'earliest' }))
+        for (const _ of [1, 2]) await stage.expect(meter())
+      }))
+
+    it(`do not continue with a changelog that is replaced ${when}`, () =>
+      play('changelog', 1, async (stage) => {
+        await recreate(stage, 'meter-sums-changelog', /meter-sums-changelog was deleted or/)
+        await stage.expect(meter(false, 'meter-2'))
+      }))
+  }
+
+  it('are not reset if the application writes a topic that it reads', () =>
+    play('loop', 1, async (stage) => {
+      const looping = app('meter', (t) => {
+        t.stream(usage).to(out)
+        t.stream(out).count('counts')
+      })
+      await stage.write(1)
+      await stage.site.start('a', () => looping)
+      await stage.site.runFor(3000)
+      await stage.site.stop('a')
+      await assert.rejects(stage.checkReset(), /writes and reads out/)
+    }))
+
+  it('keep an input from gaining partitions, unless the program begins with keyBy', () =>
+    play('grow', 2, async (stage) => {
+      const { site, admin } = stage
+      await stage.write(5)
+      await stage.expect(meter())
+      await assert.rejects(stage.ask(admin.createPartitions('usage', 3)), /meter .*keyBy/)
+      await stage.ask(admin.createPartitions('out', 3))
+      const topics = [{ name: 'usage', count: 3, assignments: null }]
+      const body = { topics, timeoutMs: 5000, validateOnly: false }
+      await stage.ask(site.client.request(1, createPartitions, body))
+      await site.runFor(1000)
+      await stage.ask(site.client.refresh('usage'))
+      await stage.write(5)
+      await stage.expectStop(meter(), /usage has 3 partitions.*keyBy/)
+      await stage.expect(meter(true, 'meter-2'))
+      await stage.ask(admin.deleteGroups(['meter']))
+      await stage.ask(admin.createPartitions('usage', 5))
+      await stage.ask(site.client.refresh('usage'))
+      await stage.write(5)
+      await stage.expect(meter(true, 'meter-2'))
+    }))
+})
