@@ -47,11 +47,18 @@ describe('a table with a row of 1.5 MB', () => {
       )
       // Random bytes keep the row large after compression.
       const photo = new SimRandom(SEED).bytes(1_125_000).toString('base64')
-      const events: string[] = []
-      await using running = await census.start({
-        ...options,
-        log: (_, { event }) => void events.push(event),
-      })
+      if (exist) {
+        await using first = await census.start(options)
+        const value = { age: 29, photo }
+        await client.send(people, { key: 'ann', value })
+        await assert.rejects(first.finished, /raise (their )?max.message.bytes/)
+        const acl = { principal: 'User:ANONYMOUS', ...internal }
+        await client.admin.createAcls([{ ...acl, operation: 'alterConfigs' }])
+        for (const topic of ['census-by-age-repartition', 'census-people-changelog']) {
+          await client.admin.alterConfigs({ topic }, { 'max.message.bytes': 5_000_000 })
+        }
+      }
+      await using running = await census.start(options)
       const { ages } = running.allStores
       for (const age of [30, 31]) {
         const value = { age, photo }
@@ -59,7 +66,6 @@ describe('a table with a row of 1.5 MB', () => {
         await until(`the age ${age} is counted`, async () => (await ages.get(`${age}`)) === 1)
       }
       assert.equal(await ages.get('30'), 0)
-      assert.equal(events.includes('streams.row_trimmed'), exist)
     })
   }
 })

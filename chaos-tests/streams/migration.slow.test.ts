@@ -100,7 +100,6 @@ describe('the migration of keys that were stored as they were written', () => {
             const values = found.filter(([key]) => key === `${id}`).map(([, value]) => value)
             assert.deepEqual(values, id < 8 ? [1, 2, -2] : [1, -1], `key ${id}, seed ${seed}`)
           }
-          assert.equal(countOf(site, 'streams.key_duplicated'), 0)
         })
       }
       assertCovered(isInterrupted, 'no migration was interrupted')
@@ -176,15 +175,17 @@ describe('the migration of keys that were stored as they were written', () => {
     await Site.play('equal keys', async (site) => {
       const keys = [[1, 1] as const, [1, 2] as const]
       await runOldRelease(site, [...keys, [1, 2]])
+      await assert.rejects(site.start('rejected', counter(json())), /separate state/)
+      site.kill('rejected')
       for (const name of ['a', 'b']) {
-        await site.start(name, counter(json()))
+        const accepted = name === 'a' ? ['count'] : []
+        await site.start(name, () => ({ ...counter(json())(), accepted }))
         await write(site, keys, 1000)
         await site.runFor(1000)
         await site.stop(name)
       }
       const values = (await site.read('out', 7)).map(([, value]) => value)
       assert.deepEqual(values.slice(3).sort(), [2, 3, 3, 4])
-      assert.equal(countOf(site, 'streams.key_duplicated'), 1)
     })
   })
 })

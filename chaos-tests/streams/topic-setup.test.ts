@@ -8,7 +8,7 @@ const careful = app('careful', (t) => t.stream(words, { deadLetter: 'dead' }))
 
 async function outcomeOn(fake: FakeCluster): Promise<string> {
   const client = fake.client({ timeoutMs: 4000 })
-  const prepared = prepareTopics(client, careful, assert.fail).then(() => 'ready', String)
+  const prepared = prepareTopics(client, careful).then(() => 'ready', String)
   return fake.world.complete(prepared, 10_000).finally(() => client.close())
 }
 

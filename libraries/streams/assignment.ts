@@ -85,6 +85,7 @@ export class Assignment implements Holder, CommitListener {
 
   /** Opens each partition once its state is restored, while the others continue to be processed. */
   take(places: readonly TopicPartition[]): void {
+    this.#topicIds.remember()
     const ticket = {}
     for (const place of places) this.#tickets.set(keyOf(place), ticket)
     const found = this.#run.withRetries(async () => {

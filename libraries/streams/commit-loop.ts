@@ -185,7 +185,7 @@ export class CommitLoop {
 
   /** Returns false if another commit is needed, because this one was rejected. */
   async #commitOnce(): Promise<boolean> {
-    const { tasks, cluster, topics, stats } = this.#run
+    const { tasks, cluster, stats } = this.#run
     const { isLost, member } = this.#membership
     const isSuspended = !member.lease.isHeld() && tasks.partitions.length > 0
     if (isLost || isSuspended || !(await this.#claim())) return false
@@ -198,10 +198,6 @@ export class CommitLoop {
     const slow = cluster.clock.after(LOGGED_COMMIT_MS, () => this.#logSlowCommit(outputs))
     const outcome = await this.committer
       .commit(outputs, positions, ends)
-      .catch((error: unknown) => {
-        if (topics.facts.limitRows(error, outputs)) return 'undone' as const
-        throw error
-      })
       .finally(() => slow.cancel())
     const tookMs = cluster.clock.monotonicMs() - startedMs
     if (tookMs >= SLOW_COMMIT_MS) this.#undisturbedLeft = UNDISTURBED_COMMITS

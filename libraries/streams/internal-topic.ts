@@ -18,7 +18,6 @@ import {
 } from '../client/admin/setup.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { hasCode } from '../client/errors.ts'
-import type { Log } from '../client/observe/log.ts'
 import type { OwnTopic } from './graph/topics.ts'
 
 /** Only the application knows which records it still needs, however old they are. */
@@ -47,12 +46,11 @@ const INVALID = [INVALID_CONFIG, POLICY_VIOLATION]
 export async function prepareInternalTopic(
   cluster: Cluster,
   { name, partitions, configs: own }: OwnTopic,
-  log: Log,
   optional?: Configs,
 ): Promise<void> {
   const configs = { ...REQUIRED, ...own }
   if (await create(cluster, name, partitions, configs, optional)) return
-  await correct(cluster, name, configs, log)
+  await correct(cluster, name, configs)
 }
 
 async function create(
@@ -83,9 +81,9 @@ async function create(
 /**
  * Overrides unsuitable settings that the topic inherits from the broker. Values that someone set on
  * the topic are kept, except for retention limits. Throws UserError if a setting remains that would
- * cause wrong results, and logs a retention limit that remains.
+ * cause wrong results.
  */
-async function correct(cluster: Cluster, name: string, configs: Configs, log: Log): Promise<void> {
+async function correct(cluster: Cluster, name: string, configs: Configs): Promise<void> {
   let found: Map<string, ConfigValue>
   try {
     found = await readConfigs(cluster, { topic: name })
@@ -115,12 +113,12 @@ async function correct(cluster: Cluster, name: string, configs: Configs, log: Lo
   }
   if (harmful.length > 0)
     throw new UserError(describe(harmful, 'would cause wrong results'), 1, { code: 'conflict' })
+  // The application notices a gap in a repartition topic, but not in a changelog.
   const limits = differing.filter(([setting]) => setting in UNLIMITED)
-  if (limits.length === 0 || !found.get('cleanup.policy')?.value?.includes('delete')) return
-  log(describe(limits, 'lets the broker delete records that are still needed'), {
-    event: 'streams.retention_limited',
-    topic: name,
-  })
+  const policy = found.get('cleanup.policy')?.value ?? ''
+  if (limits.length === 0 || !policy.includes('delete') || !policy.includes('compact')) return
+  const text = `${describe(limits, 'lets the broker delete state')}, or set cleanup.policy=compact`
+  throw new UserError(text, 1, { code: 'conflict' })
 }
 
 /** Changes settings of a topic. Returns false if an ACL or a policy forbids that. */

@@ -31,6 +31,9 @@ export type SampleNote = readonly [count: number, rows: number, results: number]
 /** The checksums of the property names of a JSON key: sorted, and in the key's own order. */
 export type PropertyOrder = readonly [set: number, order: number]
 
+/** The checksum of each default in the schema of a store's keys, by the path of its field. */
+export type KeyDefaults = Readonly<Record<string, number>>
+
 /** The findings of the check of a topic's keys. */
 export interface KeyNotes {
   /** The partitioner that the program declared at the time. */
@@ -55,6 +58,8 @@ export interface Notes extends MigrationNotes {
   /** While the partition's next record waits, the time of a later record that it already has. */
   readonly ahead?: Highest
   readonly keys?: KeyNotes
+  /** The defaults in the keys of the stores that are restored with this partition, by store name. */
+  readonly keyDefaults?: Readonly<Record<string, KeyDefaults>>
   /** Tells admin clients that the topic must not gain partitions. */
   readonly isPinned?: true | undefined
 }

@@ -1,5 +1,5 @@
 /**
- * Checks the key functions of a release against every partition, before the release has written
+ * Checks the functions of a release's tables against every partition, before the release has written
  * anything. A task makes the same comparison when it opens, but by then other tasks may have run.
  *
  * Invariant: this module only reads. It neither ends nor waits for the transactions of others.
@@ -25,7 +25,7 @@ export interface ReleaseCheckDeps {
   readonly exists: (topic: string) => Promise<boolean>
 }
 
-/** One partition of a table whose rows have keys in the state of other operators. */
+/** One partition of a table whose rows have results in the state of other operators. */
 interface Subject {
   /** The position with which the samples of the table are committed. */
   readonly position: Position
@@ -35,8 +35,8 @@ interface Subject {
   readonly rows: FirstRows
 }
 
-/** Throws UserError if a key function has changed. Also throws KafkaError and ClientError. */
-export async function checkKeyFunctions(
+/** Throws UserError if a function has changed. Also throws KafkaError and ClientError. */
+export async function checkFunctions(
   deps: ReleaseCheckDeps,
   app: Definition,
   positions: readonly Position[],
@@ -54,8 +54,8 @@ export async function checkKeyFunctions(
       const position = committed.find((one) => one.topic === topic && one.partition === partition)
       if (position === undefined) continue
       const isDecided =
-        (await compareAt(deps, subject, position, before[at]!)) ||
-        (await compareAt(deps, subject, position, after[at]!))
+        (await compareAt(deps, app, subject, position, before[at]!)) ||
+        (await compareAt(deps, app, subject, position, after[at]!))
       if (isDecided) subject.rows.clear()
       else undecided.push(subject)
     }
@@ -69,8 +69,8 @@ async function subjectsOf(
   position: Position,
 ): Promise<Subject[]> {
   const { topic, partition, samples = {} } = position
-  const noted = probesOf(app, topic).filter(({ probe: { name, isKey } }) => {
-    return isKey && Object.hasOwn(samples, name) && samples[name]![0] > 0
+  const noted = probesOf(app, topic).filter(({ probe: { name } }) => {
+    return Object.hasOwn(samples, name) && samples[name]![0] > 0
   })
   const subjects: Subject[] = []
   for (const table of new Set(noted.map((one) => one.table))) {
@@ -87,6 +87,7 @@ async function subjectsOf(
 /** Returns false if the rows before a changelog offset are not those of the position's samples. */
 async function compareAt(
   { waiter }: ReleaseCheckDeps,
+  app: Definition,
   { table, probes, rows }: Subject,
   position: Position,
   end: number,
@@ -95,7 +96,7 @@ async function compareAt(
   let isDecided = true
   for (const probe of probes) {
     const sample = await RowSample.load(table, probe, entries, waiter)
-    if (compareSample(sample, position) === 'other rows') isDecided = false
+    if (compareSample(app, sample, position) === 'other rows') isDecided = false
   }
   return isDecided
 }

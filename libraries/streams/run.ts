@@ -64,8 +64,8 @@ export class Run implements RunContext {
     this.app = app
     this.options = options
     this.checkpoints = new Checkpoints(cluster, app)
-    this.topology = new StoredTopology(cluster, app, options.log)
-    this.topics = new TopicWatch(cluster, app, this.topology, options.log)
+    this.topology = new StoredTopology(cluster, app)
+    this.topics = new TopicWatch(cluster, app, this.topology)
     this.tasks = this.#makeTasks()
     this.#assignment = new Assignment(this)
     this.finished = new Promise((resolve, reject) => {

@@ -26,6 +26,11 @@ export interface StartOptions extends LibraryOptions {
    * the repartition topics are empty. A release can then remove them.
    */
   readonly drain?: boolean | undefined
+  /**
+   * The names of operators that continue with their state as it is, although it may not fit this
+   * release. For example, an operator that is added to a stream then begins with the next record.
+   */
+  readonly accept?: readonly string[] | undefined
 }
 
 export interface AppHealth {

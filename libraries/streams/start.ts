@@ -8,6 +8,7 @@ import { KeepAlive } from '../client/keep-alive/keep-alive.ts'
 import { accessOf, clusterOf, startUp } from '../client/options/access.ts'
 import { durationMs } from '../client/options/duration.ts'
 import { hostOf, LIBRARY_OPTIONS } from '../client/options/host.ts'
+import { list } from '../client/options/values.ts'
 import { withExplanation } from './error-messages.ts'
 import type { Definition } from './graph/definition.ts'
 import { cacheDirectory, hostname } from './process.ts'
@@ -23,6 +24,7 @@ const START_OPTIONS: OptionNames<StartOptions> = {
   sessionTimeout: true,
   state: true,
   drain: true,
+  accept: true,
 }
 
 export async function start<R>(
@@ -32,26 +34,31 @@ export async function start<R>(
 ): Promise<Running<R>> {
   checkOptionNames('start()', options, START_OPTIONS)
   const { guarantee = 'exactly-once' } = options
+  const accepted = list('accept', options.accept ?? [])
   const { log, tracer, onSignals } = hostOf(options)
   const access = accessOf(definition.name, options)
   const sessionTimeoutMs = durationMs(options.sessionTimeout ?? SESSION_TIMEOUT)
   const cluster = clusterOf(access)
-  const run = new Run(cluster, definition, {
-    guarantee,
-    log,
-    tracer,
-    commitEveryMs: durationMs(options.commitEvery ?? COMMIT_EVERY),
-    sessionTimeoutMs,
-    isDraining: options.drain === true,
-    keepAlive: (given) => new KeepAlive(access, given),
-    disk: {
-      disk: new RealDisk(),
-      kv: realKvStores,
-      random: realRandom,
-      root: options.state ?? cacheDirectory(),
-      host: hostname(),
+  const run = new Run(
+    cluster,
+    { ...definition, accepted },
+    {
+      guarantee,
+      log,
+      tracer,
+      commitEveryMs: durationMs(options.commitEvery ?? COMMIT_EVERY),
+      sessionTimeoutMs,
+      isDraining: options.drain === true,
+      keepAlive: (given) => new KeepAlive(access, given),
+      disk: {
+        disk: new RealDisk(),
+        kv: realKvStores,
+        random: realRandom,
+        root: options.state ?? cacheDirectory(),
+        host: hostname(),
+      },
     },
-  })
+  )
   const close = () => run.close()
   const forget = onSignals(close)
   try {

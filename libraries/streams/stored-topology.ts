@@ -6,7 +6,6 @@ import { topicExists } from '../client/admin/setup.ts'
 import { conflict, reprocessAdvice } from '../client/admin/stream-apps.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { hasCode } from '../client/errors.ts'
-import type { Log } from '../client/observe/log.ts'
 import { Producer } from '../client/producer.ts'
 import type { Checkpoints } from './checkpoints.ts'
 import { lostTopic } from './error-messages.ts'
@@ -16,7 +15,7 @@ import { internalTopicsOf } from './graph/topics.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
 import type { Position, TopicPartition } from './partition.ts'
 import { committedPositions } from './predecessors.ts'
-import { checkKeyFunctions } from './release-check.ts'
+import { checkFunctions } from './release-check.ts'
 import { stateFetcher, TopicChangelog } from './state/changelog.ts'
 import type { SchemaWaiter } from './stores/schema-codecs.ts'
 import { RecordQueue } from './tasks/record-queue.ts'
@@ -47,7 +46,6 @@ export class StoredTopology {
   topology: Topology = {}
   readonly #cluster: Cluster
   readonly #app: Definition
-  readonly #log: Log
   readonly #topic: string
   /** The records of the topic as they were last read or written, by key. */
   #stored = new Map<string, string>()
@@ -57,10 +55,9 @@ export class StoredTopology {
   #isPrepared = false
   #followers: readonly string[] = []
 
-  constructor(cluster: Cluster, app: Definition, log: Log) {
+  constructor(cluster: Cluster, app: Definition) {
     this.#cluster = cluster
     this.#app = app
-    this.#log = log
     this.#topic = topologyTopicOf(app.name)
   }
 
@@ -84,14 +81,13 @@ export class StoredTopology {
       stored: hasRun ? stored : {},
       exists,
       positions,
-      log: this.#log,
     })
     await checkLeftovers(app, stored, next, {
       withRecords: (isChosen) => this.#withRecords(positions, isChosen),
       hasEntries: (changelog) => this.#hasEntries(changelog),
     })
     const deps = { cluster, waiter, exists: (topic: string) => this.#exists(topic) }
-    await checkKeyFunctions(deps, app, positions)
+    await checkFunctions(deps, app, positions)
     const starts = await this.#startsOf(stored, positions)
     this.topology = {
       ...next,
@@ -103,8 +99,8 @@ export class StoredTopology {
     const added = Object.entries(next).filter(([name, { addedCount }]) => {
       return addedCount !== undefined && addedCount !== stored[name]?.addedCount
     })
-    if (added.length === 0) return
     const unknown = Object.entries(next).filter(([name]) => newNamesOf(app, exists).includes(name))
+    if (added.length === 0) return
     const topology = { ...stored, ...Object.fromEntries([...unknown, ...added]) }
     // A topic that has yet to be created must not be taken for one that was deleted.
     const missing = topics.filter((topic) => !exists(topic) && this.#stored.has(idKeyOf(topic)))
@@ -287,7 +283,7 @@ export class StoredTopology {
   async #prepareTopic(): Promise<void> {
     if (this.#isPrepared) return
     const own = { name: this.#topic, partitions: 1, configs: { 'cleanup.policy': 'compact' } }
-    await prepareInternalTopic(this.#cluster, own, this.#log)
+    await prepareInternalTopic(this.#cluster, own)
     await partitionsOfMade(this.#cluster, this.#topic)
     this.#isPrepared = true
   }

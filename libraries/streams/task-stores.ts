@@ -1,16 +1,23 @@
 /** Restores the state stores of a task. */
 
 import { bytesOf } from '../../base/byte-text.ts'
-import { UserError } from '../../base/errors.ts'
 import { groupBy } from '../../base/group-by.ts'
+import { conflict } from '../client/admin/stream-apps.ts'
 import type { Log } from '../client/observe/log.ts'
 import { isPlainJson } from '../client/topics/codec.ts'
+import { operatorOf, rejectDoubts } from './doubts.ts'
 import type { Definition } from './graph/definition.ts'
 import type { Backfill, LoadedStore, Node } from './graph/graph.ts'
 import type { Position } from './partition.ts'
-import type { CommittedStore, StoredValue, StoreSource } from './state/committed-store.ts'
+import {
+  type CommittedStore,
+  type StoredValue,
+  type StoreSource,
+  UNCOMMITTED,
+} from './state/committed-store.ts'
 import { topicSourceOf } from './stores/foreign-records.ts'
-import { RowSample, type Verdict } from './stores/row-sample.ts'
+import { KeyCodecCheck } from './stores/key-codec-check.ts'
+import { type Probe, RowSample, type Verdict } from './stores/row-sample.ts'
 import type { SchemaWaiter } from './stores/schema-codecs.ts'
 import { canHaveSpellings, Spellings, spellingsIn } from './stores/spellings.ts'
 import type { Store } from './stores/store.ts'
@@ -54,13 +61,11 @@ export async function loadStores(
     for (const { table, probe } of probes) {
       if (table !== store) continue
       const sample = await RowSample.load(table, probe, own.committed.entries(), access.waiter)
-      if (compareSample(sample, position) === 'other results') {
-        const fields = { event: 'streams.state_reused', operator: probe.name }
-        access.log(otherResults(sample, position), fields)
-      }
+      compareSample(app, sample, position)
       samples.push(sample)
     }
-    return [store!.name, { ...own, samples, ...(backfill && { backfill }) }] as const
+    const keyCheck = await checkKeyCodec(app, store!, own.committed, position)
+    return [store!.name, { ...own, samples, keyCheck, ...(backfill && { backfill }) }] as const
   })
   const stores = new Map<string, LoadedStore>(await Promise.all(loaded))
   // Plain JSON always encodes a key in the same way, so its stores need no scan.
@@ -71,9 +76,27 @@ export async function loadStores(
       (one) => canHaveSpellings(one) && (!isPlainJson(one.key) || hasEqualKeys(position, one)),
     )
   for (const owned of groupBy(scanned, ({ handler, name }) => handler ?? name).values()) {
-    await findSpellings(access, position, owned, stores)
+    await findSpellings(access, app, position, owned, stores)
   }
   return stores
+}
+
+/** Throws UserError if records would no longer find their entries in a store. */
+async function checkKeyCodec(
+  app: Definition,
+  store: Store,
+  rows: CommittedStore,
+  { keyDefaults = {} }: Position,
+) {
+  const noted = Object.hasOwn(keyDefaults, store.name) ? keyDefaults[store.name] : undefined
+  const check = await KeyCodecCheck.load(store, rows, noted)
+  const difference = check?.differenceFrom(noted)
+  if (difference === undefined) return check
+  const name = operatorOf(store)
+  const advice = store.isCopy ? 'give the table a new name' : 'start the program under a new name'
+  const text = `${name} has state for keys whose codec now ${difference}; restore the codec, or ${advice}`
+  rejectDoubts(app, [{ name, text }])
+  return check
 }
 
 const hasEqualKeys = ({ withEqualKeys = [] }: Position, { handler = '' }: Store): boolean =>
@@ -82,6 +105,7 @@ const hasEqualKeys = ({ withEqualKeys = [] }: Position, { handler = '' }: Store)
 /** Scans the stores of a handler, or the changelog of a table, and adds the result to `loaded`. */
 async function findSpellings(
   access: StoreAccess,
+  app: Definition,
   position: Position,
   stores: readonly Store[],
   loaded: Map<string, LoadedStore>,
@@ -92,7 +116,7 @@ async function findSpellings(
   let duplicate: string | undefined
   for (const [at, store] of stores.entries()) {
     for await (const { id, stored } of spellingsIn(store, all[at]!)) {
-      if (store.isCopy) return logDuplicate(access, store, partition, stored)
+      if (store.isCopy) return rejectDuplicate(app, store, partition, stored)
       // Restoring up to offset 0 gives an empty store.
       const index = { name: `${store.handler}+keys`, changelog: store.changelog, isRebuilt: true }
       spellings ??= new Spellings(store, await access.open(index, partition, 0))
@@ -101,7 +125,7 @@ async function findSpellings(
   }
   if (spellings === undefined) return
   if (duplicate !== undefined && !hasEqualKeys(position, stores[0]!)) {
-    logDuplicate(access, stores[0]!, partition, duplicate)
+    rejectDuplicate(app, stores[0]!, partition, duplicate)
   }
   for (const { name } of stores) {
     const one = loaded.get(name)!
@@ -109,24 +133,21 @@ async function findSpellings(
   }
 }
 
-/** Reports a stored key that cannot be treated as the key that it equals. */
-export function logDuplicate(
-  { log }: Pick<StoreAccess, 'log'>,
+/** Throws UserError for a stored key that cannot be treated as the key that it equals. */
+export function rejectDuplicate(
+  app: Definition,
   store: Store,
   partition: number,
   stored: string,
 ): void {
   const key = bytesOf(stored).toString()
-  const name = store.handler ?? store.name
-  log(
-    store.isCopy
-      ? `table ${name} has stored key ${key} in partition ${partition} in another encoding, ` +
-          'which no lookup or update finds; give the table a new name, so that it is read again'
-      : `${name} has separate state or timers for key ${key} and an equal key in partition ` +
-          `${partition}, and possibly for others; they stay separate until the handler deletes ` +
-          'one, or until you give it a new name and process its input again',
-    { event: 'streams.key_duplicated', store: name, partition, key },
-  )
+  const name = operatorOf(store)
+  const text = store.isCopy
+    ? `table ${name} has stored key ${key} in partition ${partition} in another encoding, ` +
+      'which no lookup or update finds; give the table a new name, so that it is read again'
+    : `${name} has separate state or timers for key ${key} and an equal key in partition ` +
+      `${partition}, and possibly for others; start the program under a new name`
+  rejectDoubts(app, [{ name, text }])
 }
 
 /** A task's stores are loaded with its first topic, and a table's store with its source topic. */
@@ -146,25 +167,23 @@ export function probesOf(app: Definition, topic: string) {
       return probes.map((probe) => ({ table: input.node.store!, probe }))
     })
   })
-  return all.sort((a, b) => Number(b.probe.isKey) - Number(a.probe.isKey)).slice(0, SAMPLES_MAX)
+  const rankOf = ({ isKey, operator }: Probe) => (isKey ? 0 : operator === undefined ? 1 : 2)
+  return all.sort((a, b) => rankOf(a.probe) - rankOf(b.probe)).slice(0, SAMPLES_MAX)
 }
 
-/** Compares a sample with that of the last commit. Throws UserError for a changed key function. */
-export function compareSample(sample: RowSample, position: Position): Verdict {
-  const { name, isKey } = sample.probe
-  const { samples = {} } = position
+/** Compares a sample with that of the last commit. Throws UserError for a changed function. */
+export function compareSample(app: Definition, sample: RowSample, position: Position): Verdict {
+  const { name, isKey, operator = name } = sample.probe
+  const { samples = {}, partition } = position
   const verdict = Object.hasOwn(samples, name) ? sample.compare(samples[name]!) : 'other rows'
-  if (isKey && verdict === 'other results')
-    throw new UserError(otherResults(sample, position), 1, { code: 'conflict' })
+  if (verdict !== 'other results') return verdict
+  const text =
+    `the function of ${operator} now has other results for the rows of ${sample.table.name} in ` +
+    `partition ${partition}, but its state has the earlier ones; give it a new name, and also its ` +
+    'groupBy or its aggregations, so that they are built from the current rows'
+  if (isKey) throw conflict(text)
+  rejectDoubts(app, [{ name: operator, text }])
   return verdict
-}
-
-function otherResults({ probe, table }: RowSample, { partition }: Position): string {
-  return (
-    `the function of ${probe.name} now has other results for the rows of ${table.name} in ` +
-    `partition ${partition}, but its state has the earlier ones; give it and its aggregations ` +
-    'new names, so that they are built from the current rows'
-  )
 }
 
 /** Finds the operators that were added to a table, and have not yet received its rows. */
@@ -206,13 +225,13 @@ async function loadTable(access: StoreAccess, app: Definition, store: Store, pos
   if (await hasCurrentChangelog(access, store, position))
     return { committed: await access.open(backup, partition) }
   const rows = new Map<string, StoredValue | null>()
-  const onGap = () => warnOfLostRows(access, app, store, position)
+  const onGap = () => rejectLostRows(access, app, store, position)
   const copy = await access.open({ ...source, onGap }, partition, offset)
   for await (const [key, kept] of copy.entries()) rows.set(key, kept)
   await copy.close()
   const committed = await access.open(backup, partition)
   for await (const [key] of committed.entries()) if (!rows.has(key)) rows.set(key, null)
-  committed.write(rows, 0)
+  committed.write(rows, UNCOMMITTED)
   const seed = Array.from(rows, ([storeKey, kept]) => {
     return { storeKey, kept, timestampMs: kept?.timestampMs ?? 0 }
   })
@@ -259,17 +278,16 @@ async function loadUnreadTable(
  * A table that is restored from its compacted topic can lack the rows that other operators have
  * last seen, and an operator then cannot retract them.
  */
-function warnOfLostRows(access: StoreAccess, app: Definition, store: Store, position: Position) {
+function rejectLostRows(access: StoreAccess, app: Definition, store: Store, position: Position) {
   const { topic, partition } = position
   for (const node of app.parts.flatMap(({ nodes }) => nodes)) {
     if (node.follows === undefined || followerIn(access.topology, node)?.addedCount) continue
     if (!node.inputs.some((edge) => edge.node.store === store)) continue
-    const operator = node.follows.name
-    access.log(
+    const { name } = node.follows
+    const text =
       `table ${store.name} has neither local state nor a changelog for ${topic}-${partition}, ` +
-        `and compaction may have removed rows that ${operator} has yet to retract; give it and ` +
-        'its aggregations new names, so that they are built from the current rows',
-      { event: 'streams.rows_lost', store: store.name, operator, topic, partition },
-    )
+      `and compaction may have removed rows that ${name} has yet to retract; give it and ` +
+      'its aggregations new names, so that they are built from the current rows'
+    rejectDoubts(app, [{ name, text }])
   }
 }

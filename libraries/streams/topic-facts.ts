@@ -1,16 +1,13 @@
 /** What the tasks need to know about the topics: size limits, retention and partitioners. */
 
-import { UserError } from '../../base/errors.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { topicExists } from '../client/admin/setup.ts'
 import type { Cluster } from '../client/cluster.ts'
 import type { FetchedBatches } from '../client/fetched-batches.ts'
-import { sizeOf } from '../client/producer-record.ts'
 import { changelogOf, type Definition, hasDependents, inputsOf } from './graph/definition.ts'
 import { type PartitionerName, placedTopicsOf } from './graph/partitioners.ts'
 import { internalTopicsOf, ROW_BYTES_MIN, rowTopicsOf, type TopicFacts } from './graph/topics.ts'
 import { trySetting } from './internal-topic.ts'
-import type { Output } from './partition.ts'
 import { PartitionerChoice } from './partitioner-choice.ts'
 import type { StoredTopology } from './stored-topology.ts'
 import type { Store } from './stores/store.ts'
@@ -26,8 +23,8 @@ const ADDED_BYTES = 64 * 1024
 const ROW_OVERHEAD_BYTES = 1024
 
 export class ClusterTopics implements TopicFacts {
-  /** The size of a row that the internal topics accept by their settings, and by a rejection. */
-  readonly #rowBytes = { described: Infinity, assumed: Infinity }
+  /** The size of a row that the internal topics accept by their settings. */
+  #rowBytes = Infinity
   readonly #cluster: Cluster
   readonly #app: Definition
   /** The size limit of each topic that has been written to, or undefined while it is unknown. */
@@ -71,22 +68,7 @@ export class ClusterTopics implements TopicFacts {
   }
 
   get rowBytesMax(): number {
-    return Math.min(this.#rowBytes.described, this.#rowBytes.assumed) - ROW_OVERHEAD_BYTES
-  }
-
-  /**
-   * Assumes the default limit if a topic whose settings are hidden may have rejected a row of a
-   * commit. Returns true if the records should therefore be processed again.
-   */
-  limitRows(error: unknown, outputs: readonly Output[]): boolean {
-    if (!(error instanceof UserError && error.code === 'oversized')) return false
-    const hidden = rowTopicsOf(this.#app).filter((topic) => this.maxBytes(topic) === Infinity)
-    // The change of a row carries both its old and its new value.
-    const limit = DEFAULT_MAX_BYTES / 2
-    const isLarge = ({ topic, record }: Output) => hidden.includes(topic) && sizeOf(record) > limit
-    if (this.#rowBytes.assumed === limit || !outputs.some(isLarge)) return false
-    this.#rowBytes.assumed = limit
-    return true
+    return this.#rowBytes - ROW_OVERHEAD_BYTES
   }
 
   partitionerOf(topic: string): PartitionerName {
@@ -159,7 +141,7 @@ export class ClusterTopics implements TopicFacts {
       if (isSet) this.#maxBytes.set(topic, limit)
     }
     const rowLimits = rowTopics.map((topic) => this.#maxBytes.get(topic) ?? Infinity)
-    this.#rowBytes.described = Math.min(...rowLimits)
+    this.#rowBytes = Math.min(...rowLimits)
   }
 
   /** Reading a setting would wait for an output topic that only the first write creates. */

@@ -3,7 +3,6 @@
 import { topicExists } from '../client/admin/setup.ts'
 import { CHECKPOINTS_SUFFIX, conflict, growthAdvice } from '../client/admin/stream-apps.ts'
 import type { Cluster, TopicOptions } from '../client/cluster.ts'
-import type { Log } from '../client/observe/log.ts'
 import { isUnknownTopic, missingTopic } from './error-messages.ts'
 import { type Definition, hasState } from './graph/definition.ts'
 import { ownTopics, rowTopicsOf } from './graph/topics.ts'
@@ -21,7 +20,6 @@ const SMALL_SEGMENTS = { 'segment.bytes': String(4 * 1024 * 1024) }
 export async function prepareTopics(
   cluster: Cluster,
   app: Definition,
-  log: Log,
   backupOf: (store: Store) => string | undefined = () => undefined,
 ): Promise<void> {
   const counts = new Map<string, number>()
@@ -42,7 +40,7 @@ export async function prepareTopics(
     const { name, partitions } = own
     // Without the ACLs for its settings, a topic's size limit cannot be raised after its creation.
     const isFixed = rowTopics.includes(name) && (await hasHiddenSettings(cluster, name))
-    await prepareInternalTopic(cluster, own, log, isFixed ? ANY_SIZE : undefined)
+    await prepareInternalTopic(cluster, own, isFixed ? ANY_SIZE : undefined)
     const count = await partitionsOfMade(cluster, name)
     if (count === partitions) continue
     const mismatch = mismatchOf(app, name, count, partitions)
@@ -51,7 +49,7 @@ export async function prepareTopics(
   if (!hasState(app)) return
   const name = app.name + CHECKPOINTS_SUFFIX
   const own = { name, partitions: 1, configs: { 'cleanup.policy': 'compact' } }
-  await prepareInternalTopic(cluster, own, log, SMALL_SEGMENTS)
+  await prepareInternalTopic(cluster, own, SMALL_SEGMENTS)
   await partitionsOfMade(cluster, name)
 }
 

@@ -1,7 +1,6 @@
 /** Detects input topics that gain partitions or are deleted while the application runs. */
 import { ZERO_UUID } from '../../base/wire/schema.ts'
 import type { Cluster } from '../client/cluster.ts'
-import type { Log } from '../client/observe/log.ts'
 import { type Definition, inputsOf } from './graph/definition.ts'
 import type { TopicPartition } from './partition.ts'
 import type { StoredTopology } from './stored-topology.ts'
@@ -16,6 +15,13 @@ export class TopicIds {
   constructor(cluster: Cluster, topics: readonly string[]) {
     this.#cluster = cluster
     this.#ids = new Map(topics.map((topic) => [topic, ZERO_UUID]))
+  }
+
+  /** Notes the IDs that are not known yet. */
+  remember(): void {
+    for (const [topic, id] of this.#ids) {
+      if (id === ZERO_UUID) this.#ids.set(topic, this.#cluster.known(topic)?.id ?? ZERO_UUID)
+    }
   }
 
   /** Returns the topics whose ID in the client's metadata has changed since the last call. */
@@ -33,14 +39,12 @@ export class TopicWatch {
   readonly facts: ClusterTopics
   readonly #cluster: Cluster
   readonly #app: Definition
-  readonly #log: Log
   readonly #counts = new Map<string, number>()
   #firstCounts: ReadonlyMap<string, number> = new Map()
 
-  constructor(cluster: Cluster, app: Definition, topology: StoredTopology, log: Log) {
+  constructor(cluster: Cluster, app: Definition, topology: StoredTopology) {
     this.#cluster = cluster
     this.#app = app
-    this.#log = log
     this.facts = new ClusterTopics(cluster, app, topology)
   }
 
@@ -74,7 +78,7 @@ export class TopicWatch {
   }
 
   async #setUp(): Promise<void> {
-    await prepareTopics(this.#cluster, this.#app, this.#log, (store) => this.facts.backupOf(store))
+    await prepareTopics(this.#cluster, this.#app, (store) => this.facts.backupOf(store))
     for (const topic of inputsOf(this.#app)) this.#counts.set(topic, await this.#countOf(topic))
   }
 

@@ -3,7 +3,17 @@ import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
 import { seeds, shortOrLong } from '../../base/testing/test-run.ts'
 import { type Codec, NotReadyError } from '../client/topics/codec.ts'
-import { app, type Builder, json, session, string, topic, tumbling } from './app.ts'
+import {
+  app,
+  type Builder,
+  json,
+  session,
+  sliding,
+  string,
+  type Topic,
+  topic,
+  tumbling,
+} from './app.ts'
 import { driver } from './testing/driver.ts'
 
 const [a, b, out] = ['a', 'b', 'out'].map((name) => {
@@ -27,6 +37,21 @@ function withSchema(id: number): Codec<number> {
   const encode = (value: number) => Buffer.of(id, value)
   return { name: 'schema', encode, decode, framing: { id, header: 'schema', prepare } }
 }
+
+const prefixed = (prefix: string): Codec<string> => ({
+  name: 'prefixed',
+  encode: (key) => Buffer.from(prefix + key),
+  decode: (bytes) => String(bytes).slice(1),
+})
+
+/** A key codec whose schema may give `region` a default. */
+const regional = (region?: string) =>
+  json({
+    '~standard': {
+      version: 1,
+      validate: (key: unknown) => ({ value: { region, ...(key as object) } }),
+    },
+  }) as Codec<object>
 
 const SUM = {
   init: () => 0,
@@ -196,10 +221,11 @@ describe('libraries/streams/topology', () => {
     assert.deepEqual(d.log, [])
   })
 
-  const REUSED = ['streams.state_reused']
-  const PARTIAL = ['streams.partial_state']
+  const REUSED = /function of n now has other results/
+  const PARTIAL = /n is new, and would lack the records of a/
+  const OTHER_KEYS = /n has state for keys whose codec now/
   const hourly = tumbling('1h', { grace: 0 })
-  const REPORTED: Record<string, [events: string[], release: Release]> = {
+  const REPORTED: Record<string, [error: RegExp | undefined, release: Release]> = {
     'changes the function of a filter': [
       REUSED,
       (t, isNext) => t.table('rows', a).filter('n', () => isNext),
@@ -209,11 +235,11 @@ describe('libraries/streams/topology', () => {
       (t, isNext) => t.table('r', a).map('n', () => isNext),
     ],
     'reorders the properties that a map returns': [
-      [],
+      undefined,
       (t, isNext) => t.table('r', a).map('n', () => (isNext ? { x: 1, y: 2 } : { y: 2, x: 1 })),
     ],
     'adds a field to the rows of a filter and a reduce': [
-      [],
+      undefined,
       (t, isNext) => {
         const decode = () => (isNext ? { added: 0 } : {})
         const value = { ...json<object>(), decode }
@@ -230,6 +256,66 @@ describe('libraries/streams/topology', () => {
           .groupBy('g', String, string)
           .aggregate('n', isNext ? { ...SUM, add: (sum, value) => sum + 2 * value } : SUM),
     ],
+    'changes what a group subtracts': [
+      REUSED,
+      (t, isNext) =>
+        t
+          .table('rows', a)
+          .groupBy('g', String, string)
+          .aggregate('n', isNext ? { ...SUM, subtract: (sum) => sum } : SUM),
+    ],
+    'changes the functions of a reduce': [
+      REUSED,
+      (t, isNext) =>
+        t
+          .table('rows', a)
+          .groupBy('g', String, string)
+          .reduce('n', (x, y) => x + (isNext ? 2 * y : y), SUM.subtract),
+    ],
+    'merges another topic into an aggregation': [
+      /n has state for the keys of a, but now receives those of a, b/,
+      (t, isNext) => (isNext ? t.stream(a).merge(t.stream(b)) : t.stream(a)).count('n'),
+    ],
+    'changes the key codec of an aggregation': [
+      OTHER_KEYS,
+      (t, isNext) =>
+        t
+          .stream(a)
+          .keyBy('k', String, prefixed(isNext ? 'y' : 'x'))
+          .count('n'),
+    ],
+    'changes the key codec of windows': [
+      OTHER_KEYS,
+      (t, isNext) =>
+        t
+          .stream(a)
+          .keyBy('k', String, prefixed(isNext ? 'y' : 'x'))
+          .window(hourly)
+          .count('n'),
+    ],
+    'replaces a key codec with string': [
+      /n has state whose keys another codec has encoded/,
+      (t, isNext) =>
+        t
+          .stream(a)
+          .keyBy('k', String, isNext ? string : prefixed('x'))
+          .count('n'),
+    ],
+    'keeps a key codec of its own for stores of every kind': [
+      undefined,
+      (t) => {
+        const keyed = t.stream(a).keyBy('k', String, prefixed('x'))
+        keyed.distinct('d', { by: Number, within: '1h' }).top('t', 3, Number)
+        keyed.countDistinct('c', String).expire('e', '1d')
+        keyed.window(hourly).countDistinct('w', String).top('best', 3, Number)
+        keyed.window(session('1m', { grace: 0 })).count('s')
+        keyed.window(sliding('1m', { grace: 0 })).count('l')
+        keyed.join('j', keyed.map(Number), { after: '1m', grace: 0 }, Number)
+        keyed.each('h', { state: json<number>(), onTimer() {} }, (_, { timer }) => timer.in('1d'))
+        const rows = keyed.count('rows')
+        rows.joinBy('by', rows, (_, key) => key, Number)
+      },
+    ],
     'adds a window': [
       PARTIAL,
       (t, isNext) => [t.stream(a), isNext && t.stream(a).window(hourly).count('n')],
@@ -239,11 +325,11 @@ describe('libraries/streams/topology', () => {
       (t, isNext) => [t.stream(a), isNext && t.stream(a).keyBy('k', String, string).count('n')],
     ],
     'adds a window on a new topic': [
-      [],
+      undefined,
       (t, isNext) => [t.stream(a), isNext && t.stream(b).window(hourly).count('n')],
     ],
     'adds operators that are built from a table': [
-      [],
+      undefined,
       (t, isNext) => {
         const rows = t.table('rows', a)
         if (isNext) rows.joinBy('j', rows, String, Number).expire('e', '1d')
@@ -251,20 +337,64 @@ describe('libraries/streams/topology', () => {
       },
     ],
   }
-  for (const [change, [events, release]] of Object.entries(REPORTED)) {
-    it(`${events.length > 0 ? 'logs' : 'does not log'} a release that ${change}`, async () => {
+  for (const [change, [error, release]] of Object.entries(REPORTED)) {
+    it(`${error ? 'starts only with accept' : 'starts'} if a release ${change}`, async () => {
       const version = (isNext: boolean) => app('shop', (t) => void release(t, isNext))
       const d = driver(version(false))
-      for (const isNext of [false, true, true]) {
-        await d.send(a, 'k', 1)
-        await d.upgrade(version(isNext))
-      }
-      assert.deepEqual(
-        d.logFields.map(({ event }) => event),
-        events,
-      )
+      await d.send(a, 'k', 1)
+      await d.upgrade(version(false))
+      if (error) await assert.rejects(d.upgrade(version(true)), error)
+      await d.upgrade(version(true), { accept: error ? ['n'] : [] })
+      await d.send(a, 'k', 1)
+      if (error !== OTHER_KEYS) await d.upgrade(version(true))
     })
   }
+
+  const KEYED: Record<string, (t: Builder, from: Topic<object, number>) => unknown> = {
+    handler: (t, from) =>
+      t.each('n', from, { state: json<number>() }, (n, { state }) => state.set(n)),
+    table: (t, from) => t.table('n', from).map('m', Number),
+    count: (t, from) => t.stream(from).count('n'),
+    window: (t, from) => t.stream(from).window(hourly).count('n'),
+  }
+  for (const [kind, build] of Object.entries(KEYED)) {
+    it(`stops a release that changes or removes a default in the keys of a ${kind}`, async () => {
+      const version = (key: Codec<object>) =>
+        app('shop', (t) => void build(t, topic('a', { key, value: json<number>() })))
+      const d = driver(version(regional('eu')))
+      await d.send(a, '{"id":1}', 1)
+      await d.upgrade(version(regional('eu')))
+      for (const key of [regional('us'), regional(), json<object>()]) {
+        await assert.rejects(d.upgrade(version(key)), /the default of region/)
+      }
+    })
+  }
+
+  it('stops an operator that returns, if it has missed records', async () => {
+    const version = (from?: Numbers) =>
+      app('shop', (t) => void (from ? t.stream(from) : t.stream(a).count('n')))
+    const d = driver(version())
+    await d.send(a, 'k', 1)
+    for (const from of [b, undefined, a, b]) await d.upgrade(version(from))
+    await assert.rejects(d.upgrade(version()), /n has missed records.*accept: \['n'\]/)
+  })
+
+  it('stops an aggregation that returns to its groupBy, and rebuilds it under new names', async () => {
+    const version = (hasSum: boolean, suffix = '') =>
+      app('shop', (t) => {
+        const groups = t.table('rows', a).groupBy(`g${suffix}`, () => 'all', string)
+        const counts = groups.count(`count${suffix}`)
+        return { n: hasSum ? groups.aggregate(`n${suffix}`, SUM) : counts }
+      })
+    const d = driver(version(true))
+    await d.send(a, 'k', 10)
+    await d.upgrade(version(false))
+    await d.send(a, 'k', 50)
+    await assert.rejects(d.upgrade(version(true), { accept: ['n'] }), /new names/)
+    await d.upgrade(version(true, '-2'))
+    await d.send(a, 'k', null)
+    assert.equal(await d.stores.n.get('all'), 0)
+  })
 
   it('applies a change of within to the records that distinct remembers', async () => {
     const version = (options: { within?: number }) =>

@@ -3,14 +3,16 @@
  * be compared with the one before it.
  */
 
-import { UserError } from '../../base/errors.ts'
+import type { UserError } from '../../base/errors.ts'
 import { commandOf } from '../../base/shell-command.ts'
-import type { Log } from '../client/observe/log.ts'
+import { conflict, reprocessAdvice } from '../client/admin/stream-apps.ts'
+import { type Doubt, operatorOf, rejectDoubts } from './doubts.ts'
 import { ROW_CHANGES } from './flow/tables/table.ts'
 import { Dataflow, reachable } from './graph/dataflow.ts'
 import { changelogOf, type Definition, inputsOf } from './graph/definition.ts'
 import type { HeldWork, Node } from './graph/graph.ts'
 import type { Position } from './partition.ts'
+import { isExact } from './stores/foreign-records.ts'
 import { formOf } from './stores/store-form.ts'
 
 export interface OperatorState {
@@ -18,7 +20,13 @@ export interface OperatorState {
   readonly form: string
   /** The topics whose keys it has. */
   readonly keys: string
+  /** The input topics from which its records come, through any repartition topics. */
+  readonly sources?: readonly string[]
+  /** Whether its key codec leaves the bytes of a key as they are. */
+  readonly hasExactKeys?: boolean
   readonly isRemoved?: true
+  /** For a removed operator, whether no release has read its sources since. */
+  readonly isUpToDate?: boolean
   /** Set if other state is wrong without the entries of this store. */
   readonly holdsWork?: HeldWork
   /** For an operator that was added to a table with rows, how often that has happened. */
@@ -62,35 +70,44 @@ export interface Comparison {
   readonly exists: (topic: string) => boolean
   /** The positions that earlier releases have committed. */
   readonly positions: readonly Position[]
-  readonly log: Log
 }
 
 /** Returns the description to store. Throws UserError if the state does not fit the program. */
 export function compareTopology(app: Definition, comparison: Comparison): Topology {
-  const { stored, exists, log } = comparison
+  const { stored, exists } = comparison
   const flow = new Dataflow(app.parts)
   const next: Record<string, OperatorState> = {}
-  for (const [name, one] of Object.entries(stored)) next[name] = { ...one, isRemoved: true }
+  const doubts: Doubt[] = []
+  for (const [name, one] of Object.entries(stored)) {
+    const isUnread = one.sources?.every((topic) => !inputsOf(app).includes(topic)) === true
+    next[name] = { ...one, isRemoved: true, isUpToDate: isUnread && !hasMissed(one) }
+  }
   for (const node of flow.nodes) {
     const topic = topicOf(node)
     if (topic === undefined) continue
     const name = node.follows?.name ?? node.store!.name
     // A foreign-key join follows its table in one node, and keeps its result in another.
     const id = node.store === undefined ? inputIdOf(name) : name
-    const own = { form: describeForm(node), keys: keysOf(flow, node) }
+    const own = {
+      form: describeForm(node),
+      keys: keysOf(flow, node),
+      sources: sourcesIn(reachable([node], (one) => feedingOf(flow, one))),
+      ...(node.store && { hasExactKeys: isExact(node.store.key) }),
+    }
     const before = stored[id]
     const { addedCount = 0, isRemoved } = before ?? {}
     const isNew = node.store?.isCopy !== true && !exists(topic)
-    if (!isNew && before !== undefined) checkSame(app.name, name, node, before, own, log)
+    if (!isNew && before !== undefined) doubts.push(...compared(app.name, name, node, before, own))
     if (node.follows !== undefined) checkFollowers(flow, node, exists, stored)
     // An administrator may have created the topic of a new operator.
     const isUnknown = before === undefined && Object.keys(stored).length > 0
-    if (isNew || isUnknown) logMissedRecords(app.name, flow, node, comparison)
+    if (isNew || isUnknown) doubts.push(...missedRecords(app.name, flow, node, comparison))
     const isAdded = node.follows !== undefined && isNew && (before === undefined || isRemoved)
     const count = addedCount + Number(isAdded === true)
     const { holdsWork } = node
     next[id] = { ...own, ...(count > 0 && { addedCount: count }), ...(holdsWork && { holdsWork }) }
   }
+  rejectDoubts(app, doubts)
   return next
 }
 
@@ -146,8 +163,6 @@ export function addedFollowersOf({ parts }: Definition, topology: Topology): str
   return nodes.flatMap((node) => (followerIn(topology, node)?.addedCount ? node.follows!.name : []))
 }
 
-const conflict = (text: string): UserError => new UserError(text, 1, { code: 'conflict' })
-
 export function missedChanges(name: string, when: string): UserError {
   return conflict(
     `${name} has missed the changes of its table ${when}; ` +
@@ -155,14 +170,29 @@ export function missedChanges(name: string, when: string): UserError {
   )
 }
 
-function checkSame(
+const hasMissed = ({ isRemoved, isUpToDate }: OperatorState): boolean =>
+  isRemoved === true && isUpToDate !== true
+
+/** Returns the operators that feed a node. An input topic has none, whoever writes it. */
+const feedingOf = (flow: Dataflow, node: Node): Node[] =>
+  node.source?.isOwn === false ? [] : flow.feeding(node)
+
+function sourcesIn(nodes: Iterable<Node>): string[] {
+  return [
+    ...new Set(
+      [...nodes].flatMap(({ source }) => (source?.isOwn === false ? source.topic.name : [])),
+    ),
+  ]
+}
+
+/** Compares an operator with its stored description. Throws UserError if it cannot fit. */
+function compared(
   app: string,
   name: string,
   node: Node,
   before: OperatorState,
   own: OperatorState,
-  log: Log,
-) {
+): Doubt[] {
   if (before.form !== own.form) {
     const id = /keys of schema (\d+)$/.exec(before.form)?.[1]
     const pin = id === undefined ? '' : `pass its key codec the version that has ID ${id}, or `
@@ -171,43 +201,39 @@ function checkSame(
         `${pin}give the store a new name`,
     )
   }
-  if (before.isRemoved && node.follows !== undefined) {
+  if (hasMissed(before) && node.follows !== undefined) {
     throw missedChanges(name, `since a release of ${app} removed it`)
   }
-  if (node.store?.isCopy === true || node.pending !== undefined) return
-  const fields = { event: 'streams.state_reused', operator: name }
-  const advice = 'give it a new name unless you want to keep that state'
-  if (before.isRemoved) {
-    log(`${name} continues with the state from before a release removed it; ${advice}`, fields)
-  } else if (before.keys !== own.keys) {
-    const had = `${name} has state for the keys of ${before.keys}`
-    log(`${had}, but now receives those of ${own.keys}; ${advice}`, fields)
-  }
+  if (node.store === undefined || node.pending !== undefined) return []
+  const operator = operatorOf(node.store)
+  const doubt = (problem: string) => [
+    { name: operator, text: `${operator} ${problem}. ${reprocessAdvice(app)}` },
+  ]
+  if (own.hasExactKeys && before.hasExactKeys === false)
+    return doubt('has state whose keys another codec has encoded')
+  if (node.store.isCopy) return []
+  if (hasMissed(before)) return doubt('has missed records since a release removed it')
+  const known = before.keys.split(', ')
+  if (own.keys.split(', ').every((topic) => known.includes(topic))) return []
+  return doubt(`has state for the keys of ${before.keys}, but now receives those of ${own.keys}`)
 }
 
-/** Logs that a new operator lacks the records of a stream that the application has already read. */
-function logMissedRecords(app: string, flow: Dataflow, added: Node, comparison: Comparison): void {
-  const { exists, positions, log } = comparison
+/** Finds out whether a new operator lacks records of a stream that the application has read. */
+function missedRecords(app: string, flow: Dataflow, added: Node, comparison: Comparison): Doubt[] {
+  const { exists, positions } = comparison
   const { store, source, follows, holdsWork } = added
-  if (store === undefined || (source ?? follows ?? holdsWork) !== undefined) return
+  if (store === undefined || (source ?? follows ?? holdsWork) !== undefined) return []
   const upstream = reachable([added], (node) => {
     const isBuilt = node.kind === 'subscriptions' || (node.follows && !exists(node.follows.topic))
-    return isBuilt || node.source?.isOwn === false ? [] : flow.feeding(node)
+    return isBuilt ? [] : feedingOf(flow, node)
   })
-  const topics = [...upstream].flatMap((one) =>
-    one.source?.isOwn === false ? [one.source.topic.name] : [],
-  )
-  const read = positions.filter(({ topic, offset }) => offset > 0 && topics.includes(topic))
-  if (read.length === 0) return
-  const names = [...new Set(read.map(({ topic }) => topic))].join(' and ')
-  const untilMs = read.reduce((ms, { reachedMs = -1 }) => Math.max(ms, reachedMs), -1)
-  const until = untilMs < 0 ? '' : ` up to ${new Date(untilMs).toJSON()}`
-  log(
-    `${store.name} is new, and ${app} has already read ${names}${until}, so its totals and first ` +
-      `windows lack those records; to process all input again, run: ` +
-      `${commandOf('npx odradek streams reset', [app])}`,
-    { event: 'streams.partial_state', operator: store.name, untilMs },
-  )
+  const topics = sourcesIn(upstream).filter((topic) => {
+    return positions.some((position) => position.topic === topic && position.offset > 0)
+  })
+  if (topics.length === 0) return []
+  const name = operatorOf(store)
+  const text = `${name} is new, and would lack the records of ${topics.join(' and ')} that ${app} has already read`
+  return [{ name, text: `${text}. ${reprocessAdvice(app)}` }]
 }
 
 /** An aggregation of changes is right only if it has received all of them. */
@@ -230,8 +256,12 @@ function checkFollowers(
   const odd = sums.find(
     ({ name, store }) => (exists(store!.changelog) || isCurrent(stored[name!])) !== hasRun,
   )
-  if (odd === undefined) return
   const { name } = groups.follows!
+  const returned = sums.find((one) => one.name! in stored && hasMissed(stored[one.name!]!))
+  if (odd === undefined && hasRun && returned !== undefined) {
+    throw missedChanges(name, `for ${returned.name}, since a release removed that aggregation`)
+  }
+  if (odd === undefined) return
   throw conflict(
     hasRun
       ? `${odd.name} is new, but ${name} has already grouped the rows of its table; ` +

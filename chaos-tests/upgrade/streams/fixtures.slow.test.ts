@@ -62,7 +62,6 @@ describe('chaos-tests/upgrade/streams', function () {
           return [...new Set(events.filter((one) => one.event === event).map((one) => one[field]))]
         }
         assert.deepEqual(valuesOf('streams.migrated', 'step').sort(), STEPS_OF[name] ?? [])
-        assert.deepEqual(valuesOf('streams.key_duplicated', 'store'), [])
         // The first two releases restored these tables from their topics.
         const rebuilt: unknown[] = ['9d283f4', '0.1.0'].includes(name) ? ['people', 'stock'] : []
         const discarded = valuesOf('streams.state_discarded', 'store')

@@ -130,7 +130,7 @@ describe('operators', () => {
     const changed = app('kept', (t) => ({ last: t.stream(numbers).reduce('last', (_, n) => n) }))
     const d = driver(kept, { partitions: 1 })
     await d.send(names, 'n', 'plain text')
-    const after = await d.upgrade(changed)
+    const after = await d.upgrade(changed, { accept: ['last'] })
     await assert.rejects(after.send(numbers, 'n', 1), /store last is not valid json .* a new name/)
   })
 

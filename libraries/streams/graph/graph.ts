@@ -11,6 +11,7 @@ import type { Topic } from '../../client/topics/topic.ts'
 import type { Output } from '../partition.ts'
 import type { CommittedStore, StoredValue } from '../state/committed-store.ts'
 import type { SortedKeys } from '../state/sorted-keys.ts'
+import type { KeyCodecCheck } from '../stores/key-codec-check.ts'
 import type { Probe, RowSample } from '../stores/row-sample.ts'
 import type { Spellings } from '../stores/spellings.ts'
 import type { Store } from '../stores/store.ts'
@@ -170,6 +171,7 @@ export interface LoadedStore {
   readonly staleRows?: (readonly [key: string, timestampMs: number])[]
   /** For a table, a sample of its rows for each function that other state depends on. */
   readonly samples?: readonly RowSample[]
+  readonly keyCheck?: KeyCodecCheck | undefined
 }
 
 /** The persisted state of a clock. */

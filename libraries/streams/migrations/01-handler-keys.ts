@@ -6,7 +6,7 @@
 import { groupBy } from '../../../base/group-by.ts'
 import type { Store } from '../stores/store.ts'
 import { sourceOf } from '../stores/store-form.ts'
-import { logDuplicate } from '../task-stores.ts'
+import { rejectDuplicate } from '../task-stores.ts'
 import { canBeMoved, isTaken, spellingsIn } from './spellings.ts'
 import type { Migration, OpenStore, Step } from './step.ts'
 
@@ -14,14 +14,14 @@ export const handlerKeys: Step = {
   subject: 'keys',
   appliesTo: (store) => store.handler !== undefined && canBeMoved(store),
   async run(migration, stores) {
-    const { access, position } = migration
+    const { app, position } = migration
     const { partition } = position
     const withEqualKeys: string[] = []
     for (const [name, own] of groupBy(stores, ({ handler }) => handler!)) {
       const key = await moveKeys(migration, own)
       if (key === undefined) continue
       withEqualKeys.push(name)
-      logDuplicate(access, own[0]!, partition, key)
+      rejectDuplicate(app, own[0]!, partition, key)
     }
     return { withEqualKeys: withEqualKeys.length > 0 ? withEqualKeys : undefined }
   },

@@ -5,7 +5,7 @@
  */
 import type { CommittedStore } from '../state/committed-store.ts'
 import type { Store } from '../stores/store.ts'
-import { hasCurrentChangelog, logDuplicate } from '../task-stores.ts'
+import { hasCurrentChangelog, rejectDuplicate } from '../task-stores.ts'
 import { canBeMoved, isTaken, spellingsIn } from './spellings.ts'
 import type { Migration, Step } from './step.ts'
 
@@ -19,7 +19,7 @@ export const tableKeys: Step = {
     for (const table of tables) {
       if (!(await hasCurrentChangelog(access, table, position))) continue
       const key = await moveRows(migration, table)
-      if (key !== undefined) logDuplicate(access, table, partition, key)
+      if (key !== undefined) rejectDuplicate(migration.app, table, partition, key)
     }
     return {}
   },

@@ -54,7 +54,7 @@ function logFollowers({ access }: Migration, table: Store, followers: readonly N
     access.log(
       `${follows!.name} has the rows of ${table.name} without the fields that their schema ` +
         'lacked; give both new names when the program needs those fields',
-      { event: 'streams.state_reused', operator: follows!.name },
+      { event: 'streams.migrated', step: 3, count: 0, operator: follows!.name },
     )
   }
 }

@@ -132,7 +132,6 @@ describe('libraries/streams/migrations', () => {
         )
         await topics.migrate()
         for (const [name, rows] of expected) assert.deepEqual(await topics.rowsOf(name), rows)
-        assert.ok(!topics.events.includes('streams.key_duplicated'))
       }
     })
   }
@@ -168,11 +167,11 @@ describe('libraries/streams/migrations', () => {
   it('keeps the separate state of equal keys', async () => {
     const topics = new Topics()
     topics.logOf(STATE).push([spelled(1, 1), '1', 0], [spelled(1, 2), '2', 0])
-    const [position] = await topics.migrate()
+    await assert.rejects(topics.migrate(), /separate state/)
+    const [position] = await topics.migrate({ ...shop, accepted: ['count'] })
     assert.deepEqual(position!.withEqualKeys, ['count'])
     const values = [...(await topics.rowsOf(STATE)).values()].map(({ value }) => value)
     assert.deepEqual(values.sort(), ['1', '2'])
-    assert.ok(topics.events.includes('streams.key_duplicated'))
   })
 
   for (const later of [null, '{"name":"new"}']) {
@@ -181,9 +180,9 @@ describe('libraries/streams/migrations', () => {
       const old: Entry = [spelled(1, 1), '{"name":"old"}', 0]
       topics.logOf('people').push(old, [spelled(1, 1), later, 1])
       topics.logOf(ROWS).push(old, [spelled(1, 0), later, 1])
-      await topics.migrate()
+      await assert.rejects(topics.migrate(), /give the table a new name/)
+      await topics.migrate({ ...shop, accepted: ['rows'] })
       assert.equal((await topics.rowsOf(ROWS)).get(spelled(1, 0))?.value, later ?? undefined)
-      assert.deepEqual(topics.events, ['streams.key_duplicated'])
     })
   }
 })

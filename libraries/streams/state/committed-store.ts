@@ -10,6 +10,9 @@ export interface StoredValue {
   readonly timestampMs: number
 }
 
+/** The offset of changes that precede their commit. Such a store is not used after a restart. */
+export const UNCOMMITTED = -1
+
 export interface KeyRange {
   /** The inclusive lower bound. */
   readonly from?: string

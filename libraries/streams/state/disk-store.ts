@@ -11,7 +11,12 @@ import { readInt64, writeInt64 } from '../../../base/bytes.ts'
 import type { Clock, Timer } from '../../../base/clock.ts'
 import { StorageError } from '../../../base/errors.ts'
 import type { Kv, KvWrite } from '../../../base/kv.ts'
-import type { CommittedStore, KeyRange, StoredValue } from './committed-store.ts'
+import {
+  type CommittedStore,
+  type KeyRange,
+  type StoredValue,
+  UNCOMMITTED,
+} from './committed-store.ts'
 import { bytesOfEntry, HotKeys } from './hot-keys.ts'
 
 /** The checkpoint that records which changes are on disk. */
@@ -196,7 +201,8 @@ export class DiskStore implements CommittedStore {
   write(changes: ReadonlyMap<string, StoredValue | null>, changelogOffset: number): void {
     if (this.#isLost) return
     // A broker does not always return the offset of a duplicate batch.
-    this.#offset = Math.max(this.#offset, changelogOffset)
+    this.#offset =
+      changelogOffset === UNCOMMITTED ? UNCOMMITTED : Math.max(this.#offset, changelogOffset)
     this.#mustWrite = true
     for (const [key, kept] of changes) {
       this.#waiting.set(key, kept)

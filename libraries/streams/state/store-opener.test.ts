@@ -15,6 +15,7 @@ import { skip } from '../../../base/testing/skip.ts'
 import { VirtualClock } from '../testing/virtual-clock.ts'
 import type { Changelog, Changes } from './changelog.ts'
 import type { CommittedStore, StoredValue } from './committed-store.ts'
+import { UNCOMMITTED } from './committed-store.ts'
 import { MemoryStore } from './memory-store.ts'
 import { StateDirectories } from './state-directories.ts'
 import { StoreOpener } from './store-opener.ts'
@@ -141,7 +142,6 @@ describe('libraries/streams/state/store-opener', () => {
           log.id = 'another'
         },
       ],
-      [/is ahead of its changelog/, () => log.records.splice(50)],
       [
         /is older than the start of its changelog/,
         () => {
@@ -169,6 +169,27 @@ describe('libraries/streams/state/store-opener', () => {
       assert.match(after.lines[0]!, message)
       assert.equal(log.reads.at(-1), log.first)
     }
+  })
+
+  it('stops if the changelog has lost records that the local state has', async () => {
+    const before = real()
+    await before.open()
+    await before.stores.close()
+    log.records.splice(50)
+    const after = real()
+    await assert.rejects(after.open(), /shop-sums-changelog has lost records/)
+    await after.stores.close()
+  })
+
+  it('does not use local state with changes that were never committed', async () => {
+    const before = real()
+    const rows = new Map([['refilled', { value: '1', timestampMs: 0 }]])
+    ;(await before.open()).write(rows, UNCOMMITTED)
+    await before.stores.close()
+    const after = real()
+    assert.deepEqual(await contentOf(await after.open()), expected())
+    await after.stores.close()
+    assert.deepEqual(after.lines, [])
   })
 
   it('treats state as stale only if its process was down for a day', async () => {

@@ -9,9 +9,10 @@ import type { Clock } from '../../../base/clock.ts'
 import { CorruptionError, messageOf, StorageError } from '../../../base/errors.ts'
 import type { Kv, KvStores } from '../../../base/kv.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
+import { conflict } from '../../client/admin/stream-apps.ts'
 import type { Log, LogFields } from '../../client/observe/log.ts'
 import type { Changelog } from './changelog.ts'
-import type { CommittedStore, StoreSource } from './committed-store.ts'
+import { type CommittedStore, type StoreSource, UNCOMMITTED } from './committed-store.ts'
 import { type DiskPosition, DiskStore, MemoryLimit, readPosition } from './disk-store.ts'
 import { MemoryStore } from './memory-store.ts'
 import type { StateDirectories, StateDirectory } from './state-directories.ts'
@@ -41,6 +42,8 @@ interface Opening {
   /** The changelog's current log start offset. */
   readonly start: number
   readonly end: number
+  /** Whether `end` is the end of the changelog. */
+  readonly isWhole: boolean
 }
 
 interface Found {
@@ -69,7 +72,14 @@ export class StoreOpener {
     const changelog = await this.#deps.changelog(source, partition)
     const name = `${source.name}-${partition}`
     const ends = await Promise.all([changelog.start(), end ?? changelog.end()])
-    const opening = { name, source, changelog, start: ends[0], end: ends[1] }
+    const opening = {
+      name,
+      source,
+      changelog,
+      start: ends[0],
+      end: ends[1],
+      isWhole: end === undefined,
+    }
     // Wait for the store to close if this instance released the partition a moment ago.
     await this.#open.get(name)?.close()
     const store = (await this.#onDisk(opening)) ?? (await this.#inMemory(opening))
@@ -178,7 +188,7 @@ export class StoreOpener {
     try {
       kv = await this.#deps.kv.open(place.found, { isChecked: true })
       const position = await readPosition(kv)
-      if (position !== undefined) {
+      if (position !== undefined && position.offset !== UNCOMMITTED) {
         why = this.#whyNot(position, opening, ageMsMax)
         if (why === undefined) return { kv, position }
       }
@@ -203,13 +213,20 @@ export class StoreOpener {
 
   #whyNot(
     { changelog: id, offset, atMs }: DiskPosition,
-    { changelog, start, end }: Opening,
+    { name, changelog, start, end, isWhole }: Opening,
     ageMsMax: number,
   ): string | undefined {
     if (id !== changelog.id) return 'belongs to an earlier changelog topic or store format'
     // Without topic IDs, a changelog that was deleted and written again looks the same.
     if (id.includes(`/${ZERO_UUID}`)) return 'cannot be verified, as the brokers have no topic IDs'
-    if (offset > end) return 'is ahead of its changelog, which has lost records'
+    if (offset > end && isWhole) {
+      throw conflict(
+        `${changelog.name} has lost records, because the local state ${name} is ahead of it. ` +
+          'Start the program under a new name. If the whole cluster was reverted, so that its ' +
+          `offsets match its changelogs, delete the local state in ${this.#deps.places.root}`,
+      )
+    }
+    if (offset > end) return 'is ahead of the committed offset'
     if (offset < start) return 'is older than the start of its changelog'
     if (offset === end || this.#deps.clock.nowMs() - atMs < ageMsMax) return undefined
     return "is about as old as its changelog's delete.retention.ms, so tombstones may be missing"

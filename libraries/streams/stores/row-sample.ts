@@ -16,8 +16,10 @@ export const ROWS_MAX = 1000
 
 /** A function whose results for the rows of a table are part of an operator's state. */
 export interface Probe {
-  /** The name of the operator. */
+  /** The name under which the sample is noted. */
   readonly name: string
+  /** The name of the operator, if it differs because this is its second probe. */
+  readonly operator?: string
   /** Whether the result is a key, under which the row must be found again to retract it. */
   readonly isKey: boolean
   /** Returns the result as text, or undefined if the row has none. */

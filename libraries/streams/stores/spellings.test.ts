@@ -48,9 +48,6 @@ const counter = (key: typeof string) =>
     return { state }
   })
 
-const eventsOf = (d: { logFields: readonly { event: string }[] }) =>
-  d.logFields.filter(({ event }) => event === 'streams.key_duplicated')
-
 describe('keys that a former codec has stored as they were written', () => {
   it('share their state with other encodings', async () => {
     const d = driver(counter(asWritten), { partitions: 1 })
@@ -86,7 +83,6 @@ describe('keys that a former codec has stored as they were written', () => {
           await d.send(raw, (isMixed ? spell : own)(id), value, { timestampMs: 1000 + 13 * at })
           if (random.chance(0.1)) await d.crash()
         }
-        assert.deepEqual(eventsOf(d), [])
         return d.read(out)
       }
       assert.deepEqual(await resultsOf(true), await resultsOf(false))
@@ -97,11 +93,11 @@ describe('keys that a former codec has stored as they were written', () => {
     [own, spaced],
     [spaced, escaped],
   ]) {
-    it(`are reported and kept if both ${pair.map((spell) => spell(1))} have state`, async () => {
+    it(`are kept only with accept if both ${pair.map((spell) => spell(1))} have state`, async () => {
       const d = driver(counter(asWritten), { partitions: 1 })
       for (const at of [0, 1, 1]) await d.send(raw, pair[at]!(1), 1, { timestampMs: 1000 })
-      await d.upgrade(counter(checked))
-      assert.equal(eventsOf(d).length, 1)
+      await assert.rejects(d.upgrade(counter(checked)), /separate state/)
+      await d.upgrade(counter(checked), { accept: ['count'] })
       for (const spell of pair) await d.send(raw, spell(1), 1, { timestampMs: 1000 })
       await d.send(raw, own(2), 0, { timestampMs: 1200 })
       const counts = d.read(out).map(({ value }) => value)
@@ -109,16 +105,14 @@ describe('keys that a former codec has stored as they were written', () => {
     })
   }
 
-  it('are reported in the changelog of a table', async () => {
+  it('stop the start if they are in the changelog of a table', async () => {
     const shop = (key: typeof string) =>
       app('shop', (t) => {
         t.stream(topicOf('orders', key)).lookup(t.table('rows', topicOf('in', key)), () => 1)
       })
     const d = driver(shop(asWritten), { partitions: 1 })
     await d.send(raw, spaced(1), 1)
-    assert.deepEqual(eventsOf(d), [])
-    await d.upgrade(shop(checked))
-    assert.equal(eventsOf(d).length, 1)
+    await assert.rejects(d.upgrade(shop(checked)), /give the table a new name/)
   })
 })
 

@@ -5,7 +5,7 @@
 
 import { assert } from '../../../base/assert.ts'
 import { bytesOf } from '../../../base/byte-text.ts'
-import { messageOf } from '../../../base/errors.ts'
+import { messageOf, UserError } from '../../../base/errors.ts'
 import type { Activity } from '../../client/keep-alive/activity.ts'
 import type { NotReadyError } from '../../client/topics/codec.ts'
 import { CallQueue } from '../flow/calls/call-queue.ts'
@@ -17,6 +17,7 @@ import { isSamePosition, type Notes, type Output, type Position } from '../parti
 import { BadTime, failedRecord } from '../record-error.ts'
 import { changelogKey, uint32Text } from '../state/layout.ts'
 import { isRowCodec } from '../stores/foreign-records.ts'
+import type { KeyCodecCheck } from '../stores/key-codec-check.ts'
 import { lostPartOf } from '../stores/lossy-state.ts'
 import type { RowSample } from '../stores/row-sample.ts'
 import { notReadyIn } from '../stores/schema-codecs.ts'
@@ -97,6 +98,8 @@ export class Task implements StepsOwner, Worker {
   readonly #firstSteps: ((start: Moment) => void)[] = []
   /** The samples of each table's rows, and the input with whose offset they are noted. */
   readonly #samples = new Map<Node, { input: Input; samples: readonly RowSample[] }>()
+  /** The check of each store's key codec, and the input with whose offset it is noted. */
+  readonly #codecChecks = new Map<Node, { input: Input; check: KeyCodecCheck }>()
   /** Whether an operator's time has advanced since the last commit. */
   #hasTimePassed = false
   /** Whether the task has done more than follow watermarks since then, or a tick has passed. */
@@ -151,9 +154,10 @@ export class Task implements StepsOwner, Worker {
     )
     this.#keepers = [...this.#operators.keepers.values()]
     for (const node of plan.part.stores) {
-      const { seed, backfill, samples = [] } = loaded.get(node.store!.name)!
+      const { seed, backfill, samples = [], keyCheck } = loaded.get(node.store!.name)!
       const input = inputs.find(({ topic }) => topic === node.store!.changelog) ?? inputs[0]!
       if (samples.length > 0) this.#samples.set(node, { input, samples })
+      if (keyCheck !== undefined) this.#codecChecks.set(node, { input, check: keyCheck })
       if (seed !== undefined) this.#log(node.store!, seed.splice(0))
       if (backfill !== undefined)
         this.#firstSteps.push((start) => this.#backfill(node, backfill, start))
@@ -459,6 +463,11 @@ export class Task implements StepsOwner, Worker {
       const samples = Object.fromEntries(one.samples.map(({ probe, note }) => [probe.name, note]))
       notes = { ...notes, samples: { ...notes.samples, ...samples } }
     }
+    for (const { input: owner, check } of this.#codecChecks.values()) {
+      const note = owner === input ? check.note : undefined
+      if (note)
+        notes = { ...notes, keyDefaults: { ...notes.keyDefaults, [check.store.name]: note } }
+    }
     return notes
   }
 
@@ -491,6 +500,8 @@ export class Task implements StepsOwner, Worker {
       const changes = this.#operators.keepers.get(node)!.take()
       const topic = this.#log(store, changes)
       for (const sample of this.#samples.get(node)?.samples ?? []) sample.update(changes)
+      const { check } = this.#codecChecks.get(node) ?? {}
+      if (check !== undefined) changes.every(({ storeKey }) => check.add(storeKey))
       const lostPart = lostPartOf(store, changes[0])
       if (lostPart !== undefined) {
         this.#deps.warnOnce(
@@ -539,17 +550,14 @@ export class Task implements StepsOwner, Worker {
     return topic
   }
 
-  /** Whether the internal topics accept a row as it was written. Logs a row that they do not. */
-  #fitsWhole(table: Store, { length }: Buffer): boolean {
-    const { topics, warn } = this.#deps
-    if (length <= (topics.rowBytesMax ?? Infinity) || topics.backupOf(table) === undefined)
-      return true
-    warn(
-      `table ${table.name} keeps only the decoded fields of a row of ${length} bytes; to keep ` +
-        'such rows whole, raise max.message.bytes of the internal topics and restart',
-      { event: 'streams.row_trimmed', store: table.name },
-    )
-    return false
+  /** Stops at a valid row that the internal topics do not accept, instead of dead-lettering it. */
+  #checkRowSize(table: Store, { length }: Buffer): void {
+    const { topics, app } = this.#deps
+    if (length <= (topics.rowBytesMax ?? Infinity) || topics.backupOf(table) === undefined) return
+    const text =
+      `table ${table.name} has a row of ${length} bytes, which the internal topics of ${app} do ` +
+      'not accept; raise their max.message.bytes to three times that size, and restart'
+    this.stop(new UserError(text, 1, { code: 'oversized' }), false)
   }
 
   #enter(input: Input, node: Node, forward: Forward): void {
@@ -568,8 +576,8 @@ export class Task implements StepsOwner, Worker {
       const rows = node.store?.value
       if (rows !== undefined && value !== null && isRowCodec(rows)) {
         const bytes = input.record.valueBytes!
-        if (this.#fitsWhole(node.store!, bytes))
-          rows.remember(value, bytes, input.record.rawHeaders)
+        this.#checkRowSize(node.store!, bytes)
+        rows.remember(value, bytes, input.record.rawHeaders)
       }
       forward(key, value, timestampMs)
     }

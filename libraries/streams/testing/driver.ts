@@ -36,6 +36,7 @@ import {
 import { ROW_BYTES_MIN, rowTopicsOf } from '../graph/topics.ts'
 import type { Position } from '../partition.ts'
 import { PartitionMap } from '../partition-map.ts'
+import type { StartOptions } from '../running.ts'
 import type { StoreSource } from '../state/committed-store.ts'
 import { MemoryStore } from '../state/memory-store.ts'
 import type { Store } from '../stores/store.ts'
@@ -216,7 +217,12 @@ export class Driver<R = unknown> {
   }
 
   /** Shuts the application down cleanly and starts a new version on the same offsets and state. */
-  async upgrade<N>(app: App<N>): Promise<Driver<N>> {
+  async upgrade<N>(
+    release: App<N>,
+    options: Pick<StartOptions, 'accept'> = {},
+  ): Promise<Driver<N>> {
+    checkOptionNames('upgrade()', options, { accept: true })
+    const app = { ...release, accepted: options.accept }
     await this.#ready
     await this.#settle()
     const upgraded = this as unknown as Driver<N>
@@ -264,7 +270,7 @@ export class Driver<R = unknown> {
         (_, at) => this.#committed.get(topic, at) ?? [],
       )
     })
-    return compareTopology(app, { stored: this.#topology, exists, positions, log: this.#log })
+    return compareTopology(app, { stored: this.#topology, exists, positions })
   }
 
   #adopt(app: Definition, topology: Topology): void {

@@ -6,9 +6,10 @@ import { type Codec, keyCodecOf } from '../../../client/topics/codec.ts'
 import type { Topic } from '../../../client/topics/topic.ts'
 import type { Edge, Node } from '../../graph/graph.ts'
 import { synchronous } from '../../record-error.ts'
+import type { Probe } from '../../stores/row-sample.ts'
 import type { Store } from '../../stores/store.ts'
 import type { Fold } from '../../stores/store-cache.ts'
-import { map, probeOf } from '../operators.ts'
+import { map, probeOf, textOfIdentity } from '../operators.ts'
 import { aggregate } from '../tables/table.ts'
 import {
   changeCodec,
@@ -165,26 +166,68 @@ export function tableOperators(wiring: Wiring, table: Node) {
       const guarded = wiring.guarded(storeName, foldOfChanges(fold), codec)
       return wiring.table(wiring.add(aggregate(from, store, guarded, true)))
     }
+    /** Samples a function of a row and its group. */
+    const probe = (name: string, operator: string, sums: object, compute: KeyOf) => {
+      const ofRow: KeyOf = (row, rowKey) => {
+        const group = keyOf(row, rowKey) ?? undefined
+        return group === undefined ? undefined : compute(row, group)
+      }
+      const stored = wiring.edgeOf(sums).node.store!.value
+      probes.push({
+        ...probeOf({ name, isKey: false }, ofRow, stored),
+        ...(name !== operator && { operator }),
+      })
+    }
     return {
-      // `count` and `reduce` have no probe, as they call no user function for a single row.
       aggregate: (storeName: string, fold: GroupFold, codec = wiring.json) => {
         const sums = sum(storeName, fold, codec)
-        const alone: KeyOf = (row, rowKey) => {
-          const group = keyOf(row, rowKey) ?? undefined
-          return group === undefined ? undefined : fold.add(fold.init(), row, group)
-        }
-        const stored = wiring.edgeOf(sums).node.store!.value
-        probes.push(probeOf({ name: storeName, isKey: false }, alone, stored))
+        const alone: KeyOf = (row, group) => fold.add(fold.init(), row, group)
+        probe(storeName, storeName, sums, alone)
+        probe(`${storeName} subtract`, storeName, sums, (row, group) => {
+          return fold.subtract(fold.add(alone(row, group), row, group), row, group)
+        })
         return sums
       },
       count: (storeName: string) => sum(storeName, COUNT),
       reduce: (storeName: string, add: Combine, subtract: Combine) => {
         const addOrFirst: Combine = (a, b, k) => (a === undefined ? b : add(a, b, k))
-        return sum(storeName, { init: () => undefined, add: addOrFirst, subtract }, value)
+        const sums = sum(storeName, { init: () => undefined, add: addOrFirst, subtract }, value)
+        probes.push(reduceProbe(storeName, keyOf, add, subtract, value))
+        return sums
       },
     }
   }
   return { groupBy, joinBy: joinBy(false), leftJoinBy: joinBy(true) }
+}
+
+/**
+ * Samples what the functions of a `reduce` change in a row. The fields that they copy are left out,
+ * so that the schema of the rows can gain one.
+ */
+function reduceProbe(
+  operator: string,
+  keyOf: KeyOf,
+  add: Combine,
+  subtract: Combine,
+  codec: AnyCodec,
+): Probe {
+  const name = `${operator} reduce`
+  const textOf = (value: unknown) => textOfIdentity(value, operator)
+  const changesIn = (result: unknown, row: unknown) => {
+    if (typeof result !== 'object' || result === null) return textOf(result)
+    const changed = Object.entries(result).filter(([field, value]) => {
+      return textOf(value) !== textOf((row as Record<string, unknown>)[field])
+    })
+    return textOf(Object.fromEntries(changed))
+  }
+  const resultOf: Probe['resultOf'] = (row, rowKey) => {
+    const group = keyOf(row, rowKey) ?? undefined
+    if (group === undefined) return undefined
+    // The functions may change their first argument.
+    const twice = add(codec.decode(Buffer.from(codec.encode(row))), row, group)
+    return changesIn(twice, row) + changesIn(subtract(twice, row, group), row)
+  }
+  return { name, operator, isKey: false, resultOf }
 }
 
 function foreignKeyJoin(wiring: Wiring, name: string, spec: ForeignKeyJoin, codec: AnyCodec) {
