@@ -10,6 +10,7 @@ import { adminOf } from '../../libraries/client/admin/admin.ts'
 import { deleteOffsets } from '../../libraries/client/admin/groups.ts'
 import { applyWholeReset } from '../../libraries/client/admin/offsets.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
+import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { type App, app, json, string, topic } from '../../libraries/streams/app.ts'
 import { Site } from './backlog/site.ts'
 
@@ -31,6 +32,8 @@ class Stage {
   readonly requests
   /** The number of records that have been written for each key. */
   total = 0
+  /** How long a program runs before its sums are compared. */
+  settleMs = 2000
   #starts = 0
 
   constructor(site: Site) {
@@ -53,7 +56,7 @@ class Stage {
   async expect(program: ReturnType<typeof meter>, total = this.total): Promise<void> {
     const name = `host-${this.#starts++}`
     const run = await this.site.start(name, () => program)
-    await this.site.runFor(15_000)
+    await this.site.runFor(this.settleMs)
     const { sums } = run.queries.storesOf(program.made)
     for (const key of KEYS) assert.equal(await sums.get(key), total)
     await this.site.stop(name)
@@ -184,6 +187,28 @@ describe('the state and the offsets of a stream application', () => {
       const where = { topic: 'usage', partitions: [0] }
       await stage.ask(stage.admin.resetOffsets('meter', { ...where, to: 'earliest' }))
       await stage.expect(meter(), 5)
+    }))
+
+  it('see no gap in transaction markers, or in a purged repartition topic', () =>
+    play('markers', 1, async (stage) => {
+      const { site, admin } = stage
+      await site.start('feeder', () => app('feeder', (t) => t.stream(out).to(usage)))
+      await site.start('a', () => meter(true))
+      for (const _ of [1, 2]) {
+        await site.write(
+          'out',
+          KEYS.map((key) => ({ key, value: 1 })),
+        )
+        await site.runFor(31_000)
+      }
+      for (const name of ['a', 'feeder']) await site.stop(name)
+      const ends = new Fetcher(site.client, { startAt: 'latest' })
+      assert.ok((await stage.ask(ends.offset('meter-by-key-repartition', 0, 'earliest'))) > 0)
+      await stage.expire(await stage.ask(ends.offset('usage', 0, 'latest')))
+      await stage.ask(admin.deleteGroups(['meter']))
+      await stage.resume()
+      await stage.write(1)
+      await stage.expect(meter(true), 3)
     }))
 
   it('stop at an offset past the end of the log, until it moves to that end', () =>

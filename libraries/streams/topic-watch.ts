@@ -2,6 +2,7 @@
 import { ZERO_UUID } from '../../base/wire/schema.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { type Definition, inputsOf } from './graph/definition.ts'
+import { internalTopicsOf } from './graph/topics.ts'
 import type { TopicPartition } from './partition.ts'
 import type { StoredTopology } from './stored-topology.ts'
 import { ClusterTopics } from './topic-facts.ts'
@@ -59,6 +60,10 @@ export class TopicWatch {
   /** Returns true if a partition count has changed. Throws UserError, KafkaError or ClientError. */
   async check(): Promise<boolean> {
     for (const { changelog } of this.#app.globals) await this.#cluster.refresh(changelog)
+    // Writing to a changelog need not reveal that it has a new ID.
+    for (const topic of internalTopicsOf(this.#app)) {
+      if (this.#cluster.known(topic) !== undefined) await this.#cluster.refresh(topic)
+    }
     await this.#readFacts()
     for (const topic of inputsOf(this.#app)) {
       if ((await this.#countOf(topic)) === this.#counts.get(topic)) continue
