@@ -271,7 +271,11 @@ function roleTests(): void {
     )
     await runApp('admin', 'till')
     const kept = (await nodes.admin('streams describe till')).match(/\S+(?= +keeps)/g)
-    assert.deepEqual(kept, ['till-__offsets-changelog', 'till-__topology-changelog', 'till-counts-changelog'])
+    assert.deepEqual(kept, [
+      'till-__offsets-changelog',
+      'till-__topology-changelog',
+      'till-counts-changelog',
+    ])
     await nodes.admin('streams reset till --yes')
     const left = (await root.admin.listTopics()).filter((name) => name.startsWith('till-'))
     assert.deepEqual(left, ['till-prices-changelog'])

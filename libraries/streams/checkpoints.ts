@@ -52,7 +52,7 @@ export class Checkpoints {
     return this.#all.size === 0
   }
 
-  /** Reads the new checkpoints. With `isComplete`, this waits for the transactions that are open. */
+  /** Reads the new checkpoints. With `isComplete`, this waits for open transactions. */
   read(isComplete = false): Promise<void> {
     const reading = this.#reading.then(async () => {
       const source = { name: this.topic, changelog: this.topic }
@@ -161,9 +161,9 @@ export class Checkpoints {
     const { name } = this.#app
     const has = offset === -1 ? 'has no offset there' : `is at offset ${offset}`
     throw conflict(
-      `the state of ${name} includes ${topic}-${partition} up to offset ${checkpoint.offset}, but ` +
-        `its group ${has}, so it would count records twice. To continue where it stopped, run ` +
-        `\`${commandOf('npx odradek streams resume', [name])}\`. ${reprocessAdvice(name)}`,
+      `the state of ${name} includes ${topic}-${partition} up to offset ${checkpoint.offset}, ` +
+        `but its group ${has}, so it would count records twice. To continue where it stopped, ` +
+        `run \`${commandOf('npx odradek streams resume', [name])}\`. ${reprocessAdvice(name)}`,
     )
   }
 

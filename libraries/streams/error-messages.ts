@@ -62,8 +62,8 @@ export function outOfRange({ name }: Definition, reset: Truncation): UserError {
     toOffset > fromOffset
       ? `offsets ${fromOffset} to ${toOffset - 1} of ${topic}-${partition} were deleted before ` +
           `${name} read them. To continue without those records, run: ${moveTo('beginning')}`
-      : `${topic}-${partition} ends before offset ${fromOffset}, which ${name} has reached, so it ` +
-          `has lost records. To continue with its next record, run: ${moveTo('end')}`,
+      : `${topic}-${partition} ends before offset ${fromOffset}, which ${name} has reached, ` +
+          `so it has lost records. To continue with its next record, run: ${moveTo('end')}`,
   )
 }
 

@@ -58,7 +58,7 @@ export interface Notes extends MigrationNotes {
   /** While the partition's next record waits, the time of a later record that it already has. */
   readonly ahead?: Highest
   readonly keys?: KeyNotes
-  /** The defaults in the keys of the stores that are restored with this partition, by store name. */
+  /** The defaults in the keys of the stores that are restored with this partition, by name. */
   readonly keyDefaults?: Readonly<Record<string, KeyDefaults>>
   /** Tells admin clients that the topic must not gain partitions. */
   readonly isPinned?: true | undefined

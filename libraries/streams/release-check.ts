@@ -1,5 +1,5 @@
 /**
- * Checks the functions of a release's tables against every partition, before the release has written
+ * Checks the functions of a release against every partition, before the release has written
  * anything. A task makes the same comparison when it opens, but by then other tasks may have run.
  *
  * Invariant: this module only reads. It neither ends nor waits for the transactions of others.

@@ -94,7 +94,7 @@ async function checkKeyCodec(
   if (difference === undefined) return check
   const name = operatorOf(store)
   const advice = store.isCopy ? 'give the table a new name' : 'start the program under a new name'
-  const text = `${name} has state for keys whose codec now ${difference}; restore the codec, or ${advice}`
+  const text = `${name} has state for keys whose codec now ${difference}; revert that, or ${advice}`
   rejectDoubts(app, [{ name, text }])
   return check
 }
@@ -179,8 +179,8 @@ export function compareSample(app: Definition, sample: RowSample, position: Posi
   if (verdict !== 'other results') return verdict
   const text =
     `the function of ${operator} now has other results for the rows of ${sample.table.name} in ` +
-    `partition ${partition}, but its state has the earlier ones; give it a new name, and also its ` +
-    'groupBy or its aggregations, so that they are built from the current rows'
+    `partition ${partition}, but its state has the earlier ones; give it a new name, and also ` +
+    'its groupBy or its aggregations, so that they are built from the current rows'
   if (isKey) throw conflict(text)
   rejectDoubts(app, [{ name: operator, text }])
   return verdict

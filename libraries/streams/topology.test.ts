@@ -379,7 +379,7 @@ describe('libraries/streams/topology', () => {
     await assert.rejects(d.upgrade(version()), /n has missed records.*accept: \['n'\]/)
   })
 
-  it('stops an aggregation that returns to its groupBy, and rebuilds it under new names', async () => {
+  it('rebuilds an aggregation that returns to its groupBy only under new names', async () => {
     const version = (hasSum: boolean, suffix = '') =>
       app('shop', (t) => {
         const groups = t.table('rows', a).groupBy(`g${suffix}`, () => 'all', string)

@@ -232,7 +232,8 @@ function missedRecords(app: string, flow: Dataflow, added: Node, comparison: Com
   })
   if (topics.length === 0) return []
   const name = operatorOf(store)
-  const text = `${name} is new, and would lack the records of ${topics.join(' and ')} that ${app} has already read`
+  const read = `${topics.join(' and ')} that ${app} has already read`
+  const text = `${name} is new, and would lack the records of ${read}`
   return [{ name, text: `${text}. ${reprocessAdvice(app)}` }]
 }
 

@@ -13,6 +13,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { SimRandom } from '../../base/sim/random.ts'
+import { SEED } from '../../base/testing/test-run.ts'
 import { until } from '../../base/testing/until.ts'
 import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
@@ -87,7 +88,7 @@ for (const peer of ['odradek', 'kafka'] as const) {
         writeFileSync(join(cwd, `${file}.mjs`), scriptOf(file, server.bootstrap))
         return new Program({ cwd, env, version: '' }, [process.execPath, `${file}.mjs`])
       }
-      const random = new SimRandom('usage')
+      const random = new SimRandom(SEED)
       const usage: Usage[] = [60, 70, -40].map((units) => ['ann', units])
       const write = async (count: number) => {
         const more = Array.from({ length: count }, (): Usage => {

@@ -12,9 +12,9 @@ import {
 } from '../../../libraries/client/admin/stream-apps.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { Fetcher } from '../../../libraries/client/fetcher.ts'
-import { hasRecords, readTopology } from './streams-topics.ts'
+import { hasRecords, isTable, readTopology } from './streams-topics.ts'
 
-/** Throws UserError unless the input of an application can rebuild the state in its `own` topics. */
+/** Throws UserError unless the input of an application can rebuild its `own` topics. */
 export async function checkCanRebuild(cluster: Cluster, app: string, own: readonly string[]) {
   const topologyTopic = app + TOPOLOGY_SUFFIX
   if (!own.includes(topologyTopic)) return
@@ -22,16 +22,17 @@ export async function checkCanRebuild(cluster: Cluster, app: string, own: readon
   const { topology = {}, ids, written } = await readTopology(cluster, topologyTopic)
   const offsets = await groupOffsets(remoteRequests(cluster), { name: app, isShare: false })
   const inputs = offsets.length > 0 ? offsets.map(({ topic }) => topic) : ids.keys()
-  const forms = Object.values(topology).flatMap(({ form, isRemoved }) => (isRemoved ? [] : form))
+  const current = Object.entries(topology).filter(([, { isRemoved }]) => !isRemoved)
   for (const topic of new Set(inputs)) {
     if (own.includes(topic) || !(await topicExists(cluster, topic))) continue
-    const isTable = forms.some((form) => `${form} `.startsWith(`a copy of ${topic} `))
-    const reason =
-      written.has(topic) && (await hasRecords(cluster, [topic]))
-        ? `it writes and reads ${topic}, so it would count the records there twice`
-        : topology[`${topic} start`]?.isRemoved === undefined && `${topic} start` in topology
-          ? `it begins at the end of ${topic}, so its results would lack the earlier records`
-          : await lossOf(cluster, topic, isTable)
+    const isRows = current.some(([, { form, keys }]) => keys === topic && isTable(form))
+    let reason = await lossOf(cluster, topic, isRows)
+    if (current.some(([name]) => name === `${topic} start`)) {
+      reason = `it begins at the end of ${topic}, so its results would lack the earlier records`
+    }
+    if (written.has(topic) && (await hasRecords(cluster, [topic]))) {
+      reason = `it writes and reads ${topic}, so it would count the records there twice`
+    }
     if (reason === undefined) continue
     throw conflict(
       `application ${app} cannot rebuild its state: ${reason}. Keep it, and run a corrected ` +
@@ -42,16 +43,16 @@ export async function checkCanRebuild(cluster: Cluster, app: string, own: readon
 }
 
 /** Describes the records that a topic no longer has, if there are any. */
-async function lossOf(cluster: Cluster, topic: string, isTable: boolean) {
+async function lossOf(cluster: Cluster, topic: string, isRows: boolean) {
   const fetcher = new Fetcher(cluster, { startAt: 'earliest' })
   const policy = (await readConfigs(cluster, { topic })).get('cleanup.policy')?.value ?? ''
-  if (isTable && policy === 'compact') return undefined
+  if (isRows && policy === 'compact') return undefined
   for (const partition of (await cluster.topic(topic)).partitions.keys()) {
     const startOffset = await fetcher.offset(topic, partition, 'earliest')
     if (startOffset > 0)
       return `the records of ${topic}-${partition} before offset ${startOffset} were deleted`
   }
-  const isThinned = !isTable && policy.includes('compact')
+  const isThinned = !isRows && policy.includes('compact')
   return isThinned
     ? `${topic} is compacted, so it keeps only the last record of each key`
     : undefined

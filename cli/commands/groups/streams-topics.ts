@@ -19,6 +19,9 @@ const INTERNAL = /-(changelog|repartition|subscription-(registration|response)-t
 /** The operators that an application has or has had, by name (libraries/streams/topology.ts). */
 type Topology = Record<string, { form: string; keys: string; isRemoved?: true }>
 
+/** Whether an operator is a table that is read from the topic in its `keys`. */
+export const isTable = (form: string): boolean => form.startsWith('a copy of ')
+
 /**
  * Returns the visible topics that are named like internal ones. `app` is only a guess, the longest
  * name that fits: `shop-2-sums-changelog` goes to `shop-2`, not `shop`.
@@ -80,7 +83,7 @@ export async function provenTopics(cluster: Cluster, app: string, groups: readon
     const changelog = `${app}-${name}-changelog`
     if (name.includes(' ') || form.startsWith(`a copy of ${changelog}`)) continue
     // This throws if an ACL hides the changelog, whose state would survive the reset.
-    if (!isRemoved && !form.startsWith('a copy of ')) await topicExists(cluster, changelog)
+    if (!isRemoved && !isTable(form)) await topicExists(cluster, changelog)
     if (!isRemoved || isSame(changelog)) named.add(changelog)
   }
   const used = [...(ids?.keys() ?? [])].filter(isSame)

@@ -2,8 +2,8 @@
  * Detects that a release has changed a key codec, so that records no longer find their entries.
  *
  * Most changes encode a stored key differently. A changed default of a schema does not, because a
- * stored key has every field. Each commit therefore notes checksums of the defaults, which are found
- * by decoding a key without one of its fields.
+ * stored key has every field. Each commit therefore notes checksums of the defaults, which are
+ * found by decoding a key without one of its fields.
  */
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import { crc32c } from '../../../base/crc32c.ts'

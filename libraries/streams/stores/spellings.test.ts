@@ -93,7 +93,7 @@ describe('keys that a former codec has stored as they were written', () => {
     [own, spaced],
     [spaced, escaped],
   ]) {
-    it(`are kept only with accept if both ${pair.map((spell) => spell(1))} have state`, async () => {
+    it(`need accept if both ${pair.map((spell) => spell(1))} have state`, async () => {
       const d = driver(counter(asWritten), { partitions: 1 })
       for (const at of [0, 1, 1]) await d.send(raw, pair[at]!(1), 1, { timestampMs: 1000 })
       await assert.rejects(d.upgrade(counter(checked)), /separate state/)
