@@ -30,6 +30,7 @@ export class Context implements JobContext {
   isInDoubt = false
   /** Whether the loss of the lock has been logged. */
   isReported = false
+  hasTimedOut = false
   #usesSignal = false
   #controller: AbortController | undefined
 

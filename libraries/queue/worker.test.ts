@@ -1,5 +1,6 @@
 /** Tests the rules of docs/build/queue.md that the worker itself enforces, on virtual time. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import {
   GROUP_AUTHORIZATION_FAILED,
   INVALID_RECORD_STATE,
@@ -147,10 +148,10 @@ function slotTests(): void {
     assert.deepEqual([broker.delivered, calls.length], [4, 4])
   })
 
-  it("fails an attempt and frees its slot at the timeout, which may be the job's own", async () => {
+  it("aborts and fails an attempt at the timeout, which may be the job's own", async () => {
     broker.add('0', 1, { timeout: '100ms' })
     add(1)
-    await work({ timeout: '1s' }, never)
+    await work({ timeout: '1s' }, (_, { signal }) => once(signal, 'abort'))
     assert.deepEqual(
       calls.map(({ signal }) => signal.reason?.name),
       ['TimeoutError', undefined],
@@ -159,26 +160,20 @@ function slotTests(): void {
     assert.deepEqual(broker.outcomes, ['release', 'release'])
   })
 
-  it('holds the key of a job that has timed out, but not its slot, until it ends', async () => {
-    broker.add('0', 1, { key: 'a' })
-    broker.add('1', 1, { key: 'b' })
-    await work({ timeout: '100ms', ordering: 'key' }, (job) => job === 0 && broker.sleep(500))
-    assert.deepEqual([...broker.outcomes], [undefined, 'accept'])
-    await run(500)
+  it('holds the lock and the slot of a job that has timed out until its handler ends', async () => {
+    add(1, 1)
+    await work({ timeout: '100ms' }, (job) => job === 0 && broker.sleep(3 * LOCK_MS))
+    await run(2 * LOCK_MS)
+    assert.deepEqual([calls.length, broker.outcomes, events], [1, [], ['queue.job_overdue']])
+    await run(LOCK_MS)
     assert.deepEqual(broker.outcomes, ['release', 'accept'])
   })
 
-  it('repeats an interrupted last attempt alone', async () => {
-    const steps: string[] = []
-    add(1, 6, 1, 1)
-    await work({ concurrency: 3 }, async (job) => {
-      steps.push(`+${job}`)
-      await broker.sleep(100)
-      steps.push(`-${job}`)
-    })
-    await run(1000)
-    assert.match(steps.join(' '), /^\+0 \+2 -. -. \+1 -1 \+3 -3$/)
-    assert.equal(calls[2]!.attempt, 5)
+  it('uses the attempt of a job that has timed out and outlasts closeTimeout', async () => {
+    add(1)
+    await work({ timeout: '100ms' }, never)
+    await complete(worker.close())
+    assert.deepEqual(broker.outcomes, ['release'])
   })
 }
 

@@ -1,9 +1,9 @@
 /**
  * Runs a handler for each job that a share consumer acquires, and acknowledges the result.
  *
- * Invariants: at most `concurrency` handlers run, including those whose locks have been lost but
- * not those that have timed out. A job on a spare delivery runs alone until its result is
- * confirmed, so that the broker can blame a crash on it.
+ * Invariants: at most `concurrency` handlers run, including those whose locks have been lost and
+ * those that have timed out. A job on a spare delivery runs alone until its result is confirmed, so
+ * that the broker can blame a crash on it.
  */
 
 import type { Timer } from '../../base/clock.ts'
@@ -72,8 +72,6 @@ export class QueueWorker<T> {
   readonly #deadLetters: DeadLetterWriter
   readonly #running = new Map<Context, Lock>()
   readonly #timeouts = new WeakMap<Context, Timer>()
-  /** The number of running jobs that have timed out, and only keep their key. */
-  #overdue = 0
   /** Jobs that a broker delivered beyond the number asked for, or that must wait for others. */
   #waiting: Delivery[] = []
   #guardTimer: Timer | undefined
@@ -147,7 +145,7 @@ export class QueueWorker<T> {
   get #capacity(): number {
     if (this.#codecWaits > 0) return 0
     if (this.#isExclusive || this.#waiting.some((one) => this.#mustRunAlone(one))) return 0
-    return Math.min(this.#plan.concurrency - this.#jobCount + this.#overdue, this.#guard.limit)
+    return Math.min(this.#plan.concurrency - this.#jobCount, this.#guard.limit)
   }
 
   #mustRunAlone({ lock }: Delivery): boolean {
@@ -181,7 +179,11 @@ export class QueueWorker<T> {
     this.#sliceTimer?.cancel()
     for (const timer of this.#backoffs.values()) timer.cancel()
     for (const context of this.#running.keys()) this.#timeouts.get(context)?.cancel()
-    for (const lock of this.#running.values()) this.#giveBack(lock)
+    for (const [{ hasTimedOut }, lock] of this.#running) {
+      // Otherwise a job whose handler never ends would never run out of attempts.
+      if (hasTimedOut) void this.#acknowledge(lock, 'release')
+      else this.#giveBack(lock)
+    }
     for (const { lock } of this.#waiting) this.#giveBack(lock)
     if (this.#running.size === 0) return
     const { topic, closeTimeoutMs } = this.#plan
@@ -236,7 +238,7 @@ export class QueueWorker<T> {
       const isInDoubt = clock.monotonicMs() >= delivery.lock.untilMs
       const waitMs = isInDoubt ? SLICE_MS : this.#guard.waitMs(delivery.lock)
       pauseMs ||= waitMs
-      const isFull = isOver || this.#running.size - this.#overdue >= this.#plan.concurrency
+      const isFull = isOver || this.#running.size >= this.#plan.concurrency
       if (waitMs > 0 || isFull || this.#mustRunAlone(delivery)) this.#waiting.push(delivery)
       else {
         this.#run(delivery).catch((error) => this.#fail(error))
@@ -259,8 +261,7 @@ export class QueueWorker<T> {
 
   /** The job to run alone, once all jobs that need not run alone have been run and confirmed. */
   get #nextAlone(): Delivery | undefined {
-    if (this.#isAbandoned || this.#running.size > this.#overdue || this.#unconfirmed > 0)
-      return undefined
+    if (this.#isAbandoned || this.#running.size > 0 || this.#unconfirmed > 0) return undefined
     return this.#waiting.every((one) => this.#mustRunAlone(one)) ? this.#waiting[0] : undefined
   }
 
@@ -393,42 +394,31 @@ export class QueueWorker<T> {
     return hasEnded ? UNSETTLED : this.#attempt(delivery, context)
   }
 
-  /**
-   * Rejects after the timeout even if the handler ignores its signal, which frees the slot. A job
-   * that is ordered by key stays locked until its handler ends, so that the next one waits.
-   */
+  /** Settles only when the handler ends, because another attempt must not run beside it. */
   async #within(timeoutMs: number, context: Context, run: () => unknown): Promise<void> {
-    let timer: Timer | undefined
-    const timedOut = new Promise<true>((resolve) => {
-      timer = this.#deps.cluster.clock.after(timeoutMs, () => resolve(true))
-    })
-    this.#timeouts.set(context, timer!)
-    const handled = (async () => void (await run()))()
-    if (!(await Promise.race([handled, timedOut]).finally(() => timer?.cancel()))) return
+    const { cluster, log } = this.#deps
+    const after = (delayMs: number, then: () => void) =>
+      void this.#timeouts.set(context, cluster.clock.after(delayMs, then))
     const text = `the job timed out after ${timeoutMs} ms`
-    context.abort(text, 'TimeoutError')
-    const isOrdered = this.#plan.ordering === 'key' && context.key !== null
-    const ended = this.#watchOverdue(context, handled, isOrdered)
-    if (!isOrdered) throw new Error(text)
-    this.#overdue++
-    this.#startJobs()
-    this.#consumer.wake()
-    await ended
-    this.#overdue--
-    throw new Error(text)
-  }
-
-  async #watchOverdue(context: Context, handled: Promise<void>, isOrdered: boolean): Promise<void> {
-    let hasEnded = false
-    const report = () => {
-      if (hasEnded || this.#isAbandoned) return
-      const effect = isOrdered ? '; later jobs with its key wait for it' : ''
-      const text = `${this.#nameOf(context)} has timed out, but its handler ignores the signal`
-      this.#deps.log(text + effect, { event: 'queue.job_overdue', ...this.#fieldsOf(context) })
+    const report = () =>
+      log(
+        `${this.#nameOf(context)} has timed out, but its handler ignores the signal; ` +
+          'it keeps its lock and its slot until the handler ends',
+        { event: 'queue.job_overdue', ...this.#fieldsOf(context) },
+      )
+    after(timeoutMs, () => {
+      after(OVERDUE_MS, report)
+      context.hasTimedOut = true
+      context.abort(text, 'TimeoutError')
+    })
+    try {
+      await run()
+    } catch (error) {
+      if (!context.hasTimedOut) throw error
+    } finally {
+      this.#timeouts.get(context)!.cancel()
     }
-    void this.#deps.cluster.pause(OVERDUE_MS).then(report, () => {})
-    await handled.catch(() => {})
-    hasEnded = true
+    if (context.hasTimedOut) throw new Error(text)
   }
 
   #postpone(delivery: Delivery, delayMs: number): Result<T> {
