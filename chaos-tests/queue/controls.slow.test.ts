@@ -4,6 +4,8 @@ import { randomBytes } from 'node:crypto'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { SimRandom } from '../../base/sim/random.ts'
 import { assertCovered, SEED } from '../../base/testing/test-run.ts'
+import { createPartitions } from '../../base/wire/messages/37-create-partitions.ts'
+import { UNSCHEDULE } from '../../base/wire/messages/1000-queue-jobs.ts'
 import { readQueueSettings } from '../../libraries/client/admin/queue-settings.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { writeConfigs } from '../../libraries/client/admin/setup.ts'
@@ -130,19 +132,15 @@ describe('odradek/queue: controls', () => {
         )
       const outcomes = new Set<unknown>()
       for (let round = 0; round < 12; round++) {
-        const keys = new Map<string, string | undefined>()
-        for (let step = 0; step < 3; step++) {
-          const [id, picked] = [`id-${round}`, random.pick([undefined, 'a', 'b', 'c'])]
+        for (let step = 0; step < 5; step++) {
+          const [id, key] = [`id-${round}`, random.pick([undefined, 'a', 'b', 'c'])]
           const name = `${round}-${random.below(2)}`
-          const isJob = random.below(2) === 0
-          // A new key for only one of two schedules is not checked (docs/reference/queues.md).
-          const key = !isJob && keys.size === 2 ? keys.get(name) : picked
+          const isJob = random.below(4) === 0
           const outcome = await settled(
             isJob
               ? q.add('job', { id, ...(key && { key }) })
               : q.adder.schedule(name, EVERY_SECOND, job(key), id),
           )
-          if (!isJob && outcome === 'done') keys.set(name, key)
           outcomes.add(outcome)
           await runFor(all, random.pick([0, 1500]))
         }
@@ -151,6 +149,42 @@ describe('odradek/queue: controls', () => {
       }
       assertCovered(outcomes.delete('conflict'), 'a key conflicts')
       assert.deepEqual(outcomes, new Set(['done']))
+    }))
+
+  it('rejects a new key for one of two schedules with an ID, until the other is removed', () =>
+    playQueues('shared ID', async (all) => {
+      const q = await SimQueue.open(all, 'jobs', 4)
+      const declare = (name: string, key: string) =>
+        all.ask(q.adder.schedule(name, { everyMs: 3_600_000 }, job(key), 'one'))
+      for (const name of ['first', 'second', 'first']) await declare(name, 'a')
+      await assert.rejects(declare('first', 'c'), { code: 'conflict', message: /unschedule/ })
+      await all.ask(q.adder.remove(UNSCHEDULE, 'second'))
+      for (const name of ['first', 'second']) await declare(name, 'c')
+      assert.equal((await all.ask(q.inspect().schedules())).length, 2)
+    }))
+
+  it('keeps schedules with one ID together in a race, and when partitions are added', () =>
+    playQueues('shared ID races', async (all) => {
+      const queues = [await SimQueue.open(all, 'jobs', 4), await SimQueue.open(all)]
+      const random = new SimRandom(SEED)
+      const declare = (name: string, id: string, key?: string) =>
+        random.pick(queues).adder.schedule(`${name} ${id}`, { everyMs: 60_000 }, job(key), id)
+      const ids = range(0, 8).map(String)
+      for (const id of ids) {
+        const calls = [declare('x', `keyed ${id}`, 'a'), declare('y', `keyed ${id}`, 'c')]
+        const results = await all.ask(Promise.allSettled(calls))
+        assert.deepEqual(results.map(({ status }) => status).sort(), ['fulfilled', 'rejected'])
+      }
+      const declareAll = () =>
+        all.ask(Promise.all(ids.flatMap((id) => [declare('x', id), declare('y', id)])))
+      await declareAll()
+      const topics = [{ name: 'jobs', count: 7, assignments: null }]
+      const body = { topics, timeoutMs: 5000, validateOnly: false }
+      await all.ask(queues[0]!.client.request(1, createPartitions, body))
+      await runFor(all, 2000)
+      await declareAll()
+      await runFor(all, 130_000)
+      assert.equal((await queues[0]!.counts()).waiting, 2 * ids.length)
     }))
 
   it('completes a job once through a restart of the only broker, unless it uses its signal', () =>

@@ -19,7 +19,7 @@ import {
 
 /** Adds a job, unless an unfinished one has its ID. */
 export const ADD = 0
-/** Looks for an unfinished job. */
+/** Looks for an unfinished job. `key` names the schedule that asks, if one does. */
 export const FIND = 1
 /** Removes a job that is not due yet. */
 export const CANCEL = 2
@@ -43,6 +43,8 @@ export const ENABLE_TICK_IDS = 11
 
 /** The offset in the result of a FIND whose ID is that of the ticks of one of its schedules. */
 export const OF_SCHEDULE = -2
+/** Replaces OF_SCHEDULE if a schedule asks, and another one has the ID. */
+export const OF_OTHER_SCHEDULE = -3
 
 /** The headers that the broker adds to a job. The receipt is not part of the job's contents. */
 export const ID_HEADER = 'odradek.id'

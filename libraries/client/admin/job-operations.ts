@@ -14,6 +14,7 @@ import {
   FIND,
   FIND_SCHEDULE,
   type JobOperation,
+  OF_OTHER_SCHEDULE,
   OF_SCHEDULE,
   OPERATIONS_MAX,
   queueJobs,
@@ -74,6 +75,8 @@ export function roundSize(calls: readonly JobCall[]): number {
     const operation = calls[count]?.operation
     if (operation?.kind !== kind) break
     bytes += sizeOf(operation)
+    // The next schedule may have the same ID, and must then find this one.
+    if (sharedIdOf(operation) !== undefined) return count + 1
   }
   return count
 }
@@ -144,20 +147,27 @@ export async function performJobs(queue: JobPartitions, calls: readonly JobCall[
     if (!homes.has(id)) homes.set(id, home >= 0 ? home : partitionForKey(placing, queue.count))
   }
   const shared = queue.count > 1 ? calls.filter(({ mayExist }) => mayExist) : []
-  const judges = new Map(
-    shared.map((call) => [call, partitionForKey(Buffer.from(call.operation.id), queue.count)]),
-  )
-  const claim = (kind: number) =>
-    sendAll(queue, shared, (call, partition) => {
-      const { id, token } = call.operation
-      const isJudge = judges.get(call) === partition
-      return isJudge ? { ...BLANK, kind, id, token, home: homes.get(id)! } : undefined
+  const claim = (kind: number, idOf: (operation: JobOperation) => string | undefined) => {
+    const claims = new Map(
+      shared.flatMap((call) => {
+        const [id, { token }] = [idOf(call.operation), call.operation]
+        if (id === undefined) return []
+        const operation = { ...BLANK, kind, id, token, home: homes.get(call.operation.id)! }
+        return [[call, { operation, judge: partitionForKey(Buffer.from(id), queue.count) }]]
+      }),
+    )
+    return sendAll(queue, [...claims.keys()], (call, partition) => {
+      const { operation, judge } = claims.get(call)!
+      return judge === partition ? operation : undefined
     })
-  const claims = await claim(CLAIM)
+  }
+  const ownIdOf = ({ id }: JobOperation) => id
+  const claims = await claim(CLAIM, ownIdOf)
   try {
-    for (const [{ operation }, outcome] of claims) {
+    for (const [call, outcome] of [...claims, ...(await claim(CLAIM, sharedIdOf))]) {
+      if (outcome instanceof Error) claims.set(call, outcome)
       if (outcome instanceof Error || !outcome.existed) continue
-      const text = `another client is adding a job with the ID ${operation.id}`
+      const text = `another client is adding a job with the ID ${call.operation.id}`
       throw new KafkaError(CONCURRENT_TRANSACTIONS, text)
     }
     const lookup = kind === SCHEDULE ? FIND_SCHEDULE : FIND
@@ -176,13 +186,18 @@ export async function performJobs(queue: JobPartitions, calls: readonly JobCall[
     if (kind === SCHEDULE) await removeMoved(queue, asked, sent)
     return calls.map((call) => sent.get(call) ?? asked.get(call) ?? claims.get(call)!)
   } finally {
-    await claim(UNCLAIM)
+    await Promise.all([claim(UNCLAIM, ownIdOf), claim(UNCLAIM, sharedIdOf)])
   }
+}
+
+/** Returns the ID of a schedule's ticks, if they all have the same. */
+function sharedIdOf(operation: JobOperation): string | undefined {
+  return operation.kind === SCHEDULE ? tickIdOf(operation) : undefined
 }
 
 /** The ticks of a schedule go to the partition of the jobs that have their key or their ID. */
 function placingOf(operation: JobOperation): Buffer | undefined {
-  const tickId = operation.kind === SCHEDULE ? tickIdOf(operation) : undefined
+  const tickId = sharedIdOf(operation)
   return operation.key ?? (tickId === undefined ? undefined : Buffer.from(tickId))
 }
 
@@ -200,7 +215,7 @@ async function keepWithTicks(
     const id = tickIdOf(operation)
     return id === undefined || homes.get(operation.id) === partition
       ? undefined
-      : { ...BLANK, kind: FIND, id }
+      : { ...BLANK, kind: FIND, id, key: Buffer.from(operation.id) }
   })
   for (const [call, found] of asked) {
     const { kind, id, key } = call.operation
@@ -208,12 +223,16 @@ async function keepWithTicks(
     if (other instanceof Error) asked.set(call, other)
     if (other === undefined || other instanceof Error || found instanceof Error) continue
     const isItself = kind === SCHEDULE && found.existed && found.partition === other.partition
-    const isTaken = other.existed ? kind === SCHEDULE : other.offset === OF_SCHEDULE && !isItself
-    if (isTaken && kind !== SCHEDULE && key === null) homes.set(id, other.partition)
-    else if (isTaken) {
+    const isOfSchedule =
+      other.offset === OF_OTHER_SCHEDULE || (other.offset === OF_SCHEDULE && !isItself)
+    if (!(other.existed ? kind === SCHEDULE : isOfSchedule)) continue
+    if (key === null && (kind !== SCHEDULE || isItself)) homes.set(id, other.partition)
+    else {
       const holder = other.existed ? 'an unfinished job' : 'a schedule'
-      const jobId = tickIdOf(call.operation) ?? id
-      const text = `${holder} has the ID ${jobId} with another key; use the same key`
+      const remedy = other.existed ? 'let the job finish' : 'unschedule it'
+      const text =
+        `${holder} has the ID ${tickIdOf(call.operation) ?? id} in the partition of another key; ` +
+        `use the same key, or ${remedy} first`
       asked.set(call, new KafkaError(POLICY_VIOLATION, text))
     }
   }
@@ -251,7 +270,7 @@ async function sendAll(
         ? 0
         : one.existed
           ? 4
-          : one.offset === OF_SCHEDULE
+          : one.offset <= OF_SCHEDULE
             ? 2
             : 1
   const sendTo = async (partition: number) => {

@@ -17,6 +17,7 @@ import {
   ID_LENGTH_MAX,
   type JobOperation,
   type JobResult,
+  OF_OTHER_SCHEDULE,
   OF_SCHEDULE,
   REPLAY,
   SCHEDULE,
@@ -186,10 +187,12 @@ export class Jobs {
         return { result: { errorCode: NONE, existed, offset } }
     }
     if (kind === FIND) {
-      for (const { tickId } of this.schedules.values())
-        if (tickId === id)
-          return { result: { errorCode: NONE, existed: false, offset: OF_SCHEDULE } }
-      return done(false)
+      let offset = -1
+      for (const [name, { tickId }] of this.schedules) {
+        if (tickId !== id || offset === OF_OTHER_SCHEDULE) continue
+        offset = key === null || key.toString() === name ? OF_SCHEDULE : OF_OTHER_SCHEDULE
+      }
+      return { result: { errorCode: NONE, existed: false, offset } }
     }
     const dueMs = Math.max(nowMs + delayMs, runAtMs)
     if (dueMs > nowMs + DELAY_MS_MAX) {
