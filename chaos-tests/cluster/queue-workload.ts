@@ -27,7 +27,7 @@ export async function runQueue(
   const jobs = new Map<string, Job>()
   const [adding, working] = [context.connect(TIMEOUT_MS), context.connect(TIMEOUT_MS)]
   const prepare = () => prepareQueue(adding, name, partitions)
-  const adder = new Adder({ cluster: adding }, name, random, prepare, log)
+  const adder = new Adder({ cluster: adding }, name, random, prepare)
   await prepare()
   const asked = planOf<string>(name, WORK, (value) => void jobs.get(value)!.runs++)
   const { plan, support } = await prepareGroup(working, asked, log)

@@ -10,6 +10,7 @@ import { readQueueSettings } from '../../libraries/client/admin/queue-settings.t
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { writeConfigs } from '../../libraries/client/admin/setup.ts'
 import type { DiagnosticEvents } from '../../libraries/client/client.ts'
+import { NotReadyError } from '../../libraries/client/topics/codec.ts'
 import { queue, Reject, string, type WorkOptions } from '../../libraries/queue/queue.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { eventually, fixture, range } from '../client/testing/fixture.ts'
@@ -267,19 +268,48 @@ describe('odradek/queue: controls', () => {
       assert.equal(runs, 2 * accepted)
     }))
 
-  it('finishes a job that loses its workers and is too large for a dead letter', () =>
-    playQueues('large crash', async (all) => {
-      const q = await SimQueue.open(all)
-      await all.ask(q.add(randomBytes(3000).toString('base64')))
-      for (let round = 0; (await q.counts()).failed === 0; round++) {
-        assert.ok(round < 4, 'the job has no dead letter')
-        await q.work({ attempts: 1 }, () => new Promise(() => {}), `worker-${round}`)
+  for (const cause of ['crash', 'error']) {
+    it(`keeps a job that is too large for its dead letter after a ${cause}`, () =>
+      playQueues('large', async (all) => {
+        const q = await SimQueue.open(all)
+        await (await q.work({ attempts: 1 }, () => {})).close()
         await limit(all, q, 'dlq.jobs', 1000)
-        await runFor(all, 3000)
-        all.cluster.sim.links.cut(`worker-${round}`, 'n1')
-        await runFor(all, 50_000)
+        const large = randomBytes(3000).toString('base64')
+        await all.ask(q.add(large))
+        const handler = () => (cause === 'crash' ? new Promise(() => {}) : Promise.reject('no'))
+        for (const machine of ['worker-1', 'worker-2']) {
+          await q.work({}, handler, machine)
+          await runFor(all, 3000)
+          all.cluster.sim.links.cut(machine, 'n1')
+          await runFor(all, 50_000)
+        }
+        await all.says(1, /share.dead_letter_failed.*max.message.bytes/)
+        await limit(all, q, 'dlq.jobs', 9000)
+        await q.work({}, () => {})
+        await q.drained()
+        const failed = await all.ask(q.inspect().deadLetters({}, string))
+        assert.deepEqual(
+          failed.map((one) => one.job),
+          [large],
+        )
+      }))
+  }
+
+  it('lists a failed job whose schema must be loaded first, or fails', () =>
+    playQueues('schemas', async (all) => {
+      const q = await SimQueue.open(all)
+      await all.ask(q.add('job'))
+      await q.work({}, () => Promise.reject(new Reject('no')))
+      await q.drained()
+      const list = (...loads: (string | undefined)[]) => {
+        const decode = (bytes: Buffer) => {
+          if (loads.length === 0) return String(bytes)
+          throw new NotReadyError('loading', Promise.resolve(loads.shift()))
+        }
+        return all.ask(q.inspect().deadLetters({}, { ...string, decode }))
       }
-      assert.equal((await all.ask(q.inspect().replay({}))).replayed, 1)
+      assert.equal((await list(undefined))[0]!.job, 'job')
+      await assert.rejects(list('the registry is down'), /the registry is down/)
     }))
 
   it("uses its client's compression, delivery timeout and connections", async () => {

@@ -169,9 +169,9 @@ function workingTests(fixture: Fixture): void {
       await q.until('the job runs', () => attempts.length === deploy)
       await worker.close()
     }
-    await q.jobs.work({ attempts: 1, timeout: 100 }, (_, { attempt }) => {
+    await q.jobs.work({ attempts: 1, timeout: 100 }, (_, { attempt, signal }) => {
       if (attempts.push(attempt) === 4) throw new RetryAfter(200)
-      return new Promise(() => {})
+      return once(signal, 'abort')
     })
     await q.jobs.drained()
     assert.deepEqual(attempts, [1, 1, 1, 1, 1])

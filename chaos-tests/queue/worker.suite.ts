@@ -32,7 +32,7 @@ const OPEN_ACLS = {
 }
 
 /** In this release, no group can have a delivery limit of its own. */
-const ON_KAFKA_4_2 = /attempts can be at most the broker's/
+const ON_KAFKA_4_2 = /attempts can be at most \d+ with the broker's/
 
 const UPGRADE = 1
 const SAFE_DOWNGRADE = 2
@@ -85,6 +85,7 @@ for (const peer of ['odradek', 'kafka'] satisfies Peer[]) {
       describe('backlog', backlogTests)
       describe('feature levels', featureLevelTests)
     }
+    if (peer === 'kafka') describe('jobs that are too large for a dead letter', oversizeTests)
     describe('ordering and delay', peer === 'kafka' ? missingFeatureTests : featureTests)
   })
 }
@@ -219,7 +220,10 @@ function rejectionTests(): void {
     await q.until('the job is discarded', () => q.events('queue.job_discarded').length === 1)
     assert.equal(q.events('queue.job_failed').length, 1)
   })
+}
 
+/** Odradek keeps such a job in its queue instead. */
+function oversizeTests(): void {
   it('replays a job that was too large for the dead-letter topic', async () => {
     await using q = fixture()
     await createTopic(q.client.cluster, q.deadLetter, 1, { 'max.message.bytes': '2000' })

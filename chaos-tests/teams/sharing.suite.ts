@@ -173,7 +173,7 @@ function isolationTests(): void {
       const { offset } = await send(orders)
       await bob.admin.alterConfigs({ topic: orders }, { 'retention.ms': 1000 })
       await until('retention deletes the records', async () => (await startOf(orders)) > offset)
-      if (right === 'write') assert.equal((await queue(orders, string, root).counts()).delayed, 2)
+      assert.equal((await queue(orders, string, root).counts()).delayed, 0)
       await bob.admin.createPartitions(orders, 2)
       await bob.admin.alterConfigs({ topic: orders }, { 'cleanup.policy': 'compact' })
       // A reader of a queue is one of its workers, whose ordering is protected.
@@ -182,6 +182,8 @@ function isolationTests(): void {
     })
   }
 }
+
+const MARKED = { 'queue.enable': true }
 
 function roleTests(): void {
   for (const creator of ['first', 'admin']) {
@@ -199,9 +201,9 @@ function roleTests(): void {
         `describe ${group}.replay.${name}`,
         `read ${letters}`,
       ]
-      if (creator === 'admin') await root.admin.createTopics([name])
+      if (creator === 'admin') await root.admin.createTopics([name], { configs: MARKED })
       const creating = creator === 'first' ? [`create ${topic}`] : []
-      await using _first = await addUser(
+      await using first = await addUser(
         'first',
         ...working,
         ...creating,
@@ -222,13 +224,7 @@ function roleTests(): void {
         `read,write ${topic}`,
         `read ${group}.replay.${name}`,
       )
-      const warnings: string[] = []
-      await using starter = queue(name, string, {
-        ...nodes.optionsOf('first'),
-        log: (text) => void warnings.push(text),
-      })
-      await (await starter.work({}, () => {})).close()
-      assert.doesNotMatch(warnings.join(), /retention may delete/)
+      await (await queue(name, string, first).work({}, () => {})).close()
       await queue(name, string, adder).add('bad', { id: 'one', delay: '1s' })
       await queue(name, string, pauser).pause()
       await queue(name, string, pauser).resume()
@@ -293,6 +289,14 @@ async function passRetention(name: string): Promise<void> {
   }
 }
 
+/** Expects a call to fail because its topic is no queue, and runs the command that it names. */
+async function followAdvice(call: Promise<unknown>): Promise<void> {
+  const command = /`odradek (.*queue\.enable=true)`/.exec(String(await call.catch(String)))?.[1]
+  assert.ok(command !== undefined, 'the call names queue.enable')
+  await nodes.admin(command)
+  await nodes.untilApplied()
+}
+
 /** An administrator creates these topics, without any setting for queues. */
 function preparedTopicTests(): void {
   for (const setup of ['default', 'second', 'advised', 'foreign']) {
@@ -302,9 +306,7 @@ function preparedTopicTests(): void {
       await root.admin.createTopics([name, `${name}-clock`])
       const rights = `read,describeConfigs${setup === 'advised' ? '' : ',alterConfigs'}`
       await using _ = await addUser(name, `read,write topic ${name}`, `${rights} group ${group}`)
-      const warnings: string[] = []
-      const log = (text: string) => void warnings.push(text)
-      await using jobs = queue(name, string, { ...nodes.optionsOf(name), log })
+      await using jobs = queue(name, string, nodes.optionsOf(name))
       await using owned = queue(name, string, root)
       const work = () => jobs.work({ group, deadLetter: false }, () => {})
       if (setup === 'second') await owned.work({}, () => {})
@@ -313,8 +315,9 @@ function preparedTopicTests(): void {
         const settings = advice.split(', ').map((setting) => setting.split('='))
         await root.admin.alterConfigs({ group }, Object.fromEntries(settings))
         await nodes.untilApplied()
-        warnings.length = 0
       }
+      if (setup === 'foreign') await followAdvice(jobs.add('rejected'))
+      if (setup === 'default') await followAdvice(work())
       const worker = await work()
       await jobs.add('finished')
       await owned.drained({ group })
@@ -322,10 +325,6 @@ function preparedTopicTests(): void {
       await jobs.add('unfinished')
       await passRetention(name)
       assert.equal((await owned.counts({ group })).waiting, 1)
-      assert.equal(/retention may delete/.test(warnings.join()), setup === 'foreign')
-      warnings.length = 0
-      await work()
-      assert.doesNotMatch(warnings.join(), /retention may delete/)
     })
   }
 
@@ -345,17 +344,13 @@ function preparedTopicTests(): void {
         await queue(name, string, pauser).resume({ group })
       }
       await using _ = await addUser(name, `read topic ${name}`, `read group ${group}`, configuring)
-      const warnings: string[] = []
-      const log = (text: string) => void warnings.push(text)
-      await using jobs = queue(name, string, { ...nodes.optionsOf(name), log })
+      await using jobs = queue(name, string, nodes.optionsOf(name))
+      await followAdvice(jobs.work(options, () => {}))
       const worker = await jobs.work(options, () => {})
       await send(name)
       await queue(name, string, root).drained({ group })
       await worker.close()
       await send(name)
-      const command = /ordering.*`odradek (.*?)`/.exec(warnings.join())?.[1]
-      assert.equal(command === undefined, group === name)
-      if (command !== undefined) await nodes.admin(command)
       await passRetention(name)
       assert.equal((await queue(name, string, root).counts({ group })).waiting, 1)
       await assert.rejects(root.admin.createPartitions(name, 2), /order/)
@@ -402,10 +397,11 @@ function preparedTopicTests(): void {
     await assert.rejects(compacted, /cannot be compacted/)
   })
 
-  it("restores a writer's delayed jobs in a copy of a topic that is no queue", async () => {
-    await root.admin.createTopics(['timed'])
-    await using adder = await addUser('timer', 'write topic timed')
-    await queue('timed', string, adder).add('later', { delay: '1h' })
+  it('restores the stored delayed jobs of a topic that is no queue', async () => {
+    await queue('timed', string, root).add('later', { delay: '1h' })
+    await root.admin.alterConfigs({ group: '__timers.timed' }, { 'share.topics': 'timed' })
+    const unmarked = { 'queue.enable': null, 'queue.retention.hold.bytes': 0 }
+    await root.admin.alterConfigs({ topic: 'timed' }, unmarked)
     await nodes.admin('backup create')
     await root.admin.createTopics(['retimed-clock'])
     await nodes.admin('backup restore --topic timed --as retimed --yes')

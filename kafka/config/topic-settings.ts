@@ -215,19 +215,21 @@ export const TOPIC_SETTINGS: readonly TopicSetting[] = [
     ),
   ),
   bool('errors.deadletterqueue.group.enable', false, null, { level: 0 }).is(
-    'Whether share groups may use this topic as their dead-letter topic.',
+    'Whether share groups may use this topic as their dead-letter topic. Retention then keeps ' +
+      'the dead letters of job queues until they are replayed or discarded.',
   ),
   bool('queue.enable', false, null, { level: 0 }).is(
     'Whether the topic is a job queue, so that retention keeps its records until a share group ' +
-      'has started, and its leaders run delayed jobs. `odradek/queue` sets this unless it is ' +
-      'false. Turning it off needs `queue.retention.hold.bytes=0`.',
+      'has started, and its leaders run delayed jobs. `odradek/queue` needs it, and sets it if ' +
+      'the topic has no value and the ACLs allow that. ' +
+      'Turning it off needs `queue.retention.hold.bytes=0`.',
   ),
   int('queue.max.indexed.jobs', 2_000_000, between(1, 50_000_000), { level: 0 }).is(
     'The maximum number of unfinished jobs with a delay or an ID that one partition accepts.',
   ),
   long('queue.retention.hold.bytes', 10_737_418_240, atLeast(0), { level: 0 }).is(
-    'How many bytes of unfinished jobs a partition keeps beyond the retention limits before it ' +
-      'rejects new jobs.',
+    'How many bytes of unfinished or failed jobs a partition keeps beyond the retention limits ' +
+      'before it rejects new ones.',
   ),
   list(SKIP_RANGES, '', skipRanges, { level: 0 }).is(
     'Offset ranges that a replica drops if they are corrupt and no other replica has an intact ' +

@@ -38,9 +38,9 @@ import {
 } from '../client/admin/job-operations.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { ClientError, contextOf, deliveryTimedOut, hasCode } from '../client/errors.ts'
-import type { Log } from '../client/observe/log.ts'
 import type { ProducerRecord } from '../client/producer.ts'
-import { isTransient, persist } from '../client/retry.ts'
+import { persist } from '../client/retry.ts'
+import { Declaration } from './declaration.ts'
 import { explained } from './error-messages.ts'
 import type { AddedJob } from './job.ts'
 import { type Connection, JobProducer } from './job-producer.ts'
@@ -65,9 +65,6 @@ interface Round {
 const METADATA_AGE_MS = 1000
 const FIRST_CHECK_MS = 1000
 const IMMEDIATE: Terms = { id: undefined, delayMs: 0, runAtMs: 0 }
-const DECLARE_MS = 5000
-/** A denied declaration is repeated, because it succeeds once the first worker has started. */
-const DECLARE_AGAIN_MS = 60_000
 /** Clients that contend for an ID wait up to this long, so that one of them gets it. */
 const CONTENTION_MS = 50
 /** The broker's messages for these errors say what to do. */
@@ -85,13 +82,10 @@ export class Adder {
   readonly #random: Random
   readonly #createTopic: () => Promise<void>
   readonly #producer: JobProducer
-  readonly #log: Log
+  readonly #declaration: Declaration
   readonly #idPrefix: string
   #calls: Call[] = []
   #last: Promise<unknown> = Promise.resolve()
-  #declared: Promise<void> | undefined
-  #declareAgainAtMs: number | undefined
-  #hasWarned = false
   #isRunning = false
   #pendingWithKeys = 0
   #serial = 0
@@ -102,31 +96,37 @@ export class Adder {
     topic: string,
     random: Random,
     createTopic: () => Promise<void>,
-    log: Log,
   ) {
-    this.#log = log
     this.#cluster = connection.cluster
     this.#topic = topic
     this.#random = random
     this.#createTopic = createTopic
     this.#producer = new JobProducer(connection, topic, createTopic)
+    const { clock } = this.#cluster
+    this.#declaration = new Declaration({ clock, declare: (untilMs) => this.#declare(untilMs) })
     this.#idPrefix = random.bytes(12).toString('base64url')
   }
 
-  async add(record: ProducerRecord, terms: Terms | undefined): Promise<AddedJob> {
-    const againAtMs = this.#declareAgainAtMs
-    if (againAtMs && againAtMs <= this.#cluster.clock.monotonicMs()) this.#declared = undefined
-    this.#declared ??= this.#declare()
-    const hasKey = record.key != null
-    if (terms === undefined && !(hasKey && this.#pendingWithKeys > 0)) {
-      return this.#producer.send(record)
-    }
+  add(record: ProducerRecord, terms: Terms | undefined): Promise<AddedJob> {
+    const deadlineMs = this.#deadlineMs
+    return this.#declaration.require(deadlineMs, (hasWaited) => {
+      if (terms !== undefined || (record.key != null && this.#pendingWithKeys > 0)) {
+        return this.#addIndexed(record, terms, deadlineMs)
+      }
+      // The producer's own timeout does not include the wait.
+      const send = () => this.#producer.send(record)
+      return hasWaited ? this.#until(deadlineMs, send) : send()
+    })
+  }
+
+  async #addIndexed(record: ProducerRecord, terms: Terms | undefined, deadlineMs: number) {
     const { id = `${this.#idPrefix}-${this.#serial++}`, delayMs, runAtMs } = terms ?? IMMEDIATE
     const fields = { ...contentsOf(record), delayMs, runAtMs, token: this.#random.uint32() | 0 }
-    const isOrdered = hasKey && delayMs === 0
+    const isOrdered = record.key != null && delayMs === 0
     this.#pendingWithKeys += Number(isOrdered)
     try {
-      const called = this.#call({ ...BLANK, kind: ADD, id, ...fields }, terms?.id !== undefined)
+      const operation = { ...BLANK, kind: ADD, id, ...fields }
+      const called = this.#call(operation, terms?.id !== undefined, deadlineMs)
       const { partition, offset, existed } = await called
       return { partition, offset, ...(terms && { id, isDuplicate: existed }) }
     } finally {
@@ -140,22 +140,25 @@ export class Adder {
     record: ProducerRecord,
     jobId?: string,
   ): Promise<void> {
-    this.#declared ??= this.#declare()
     const { key, value, headers } = contentsOf(record)
     const named = jobId === undefined ? [] : [{ key: ID_HEADER, value: Buffer.from(jobId) }]
     const contents = { key, value, headers: [...headers, ...named] }
     // The token lets only one client at a time claim the name, and so move the schedule.
     const token = this.#random.uint32() | 0
-    await this.#call({ ...BLANK, kind: SCHEDULE, id, token, ...timing, ...contents }, true)
+    const operation = { ...BLANK, kind: SCHEDULE, id, token, ...timing, ...contents }
+    const deadlineMs = this.#deadlineMs
+    await this.#declaration.require(deadlineMs, () => this.#call(operation, true, deadlineMs))
   }
 
   async remove(kind: typeof CANCEL | typeof UNSCHEDULE, id: string): Promise<boolean> {
-    return (await this.#call({ ...BLANK, kind, id }, true)).existed
+    const deadlineMs = this.#deadlineMs
+    const call = () => this.#call({ ...BLANK, kind, id }, true, deadlineMs)
+    return (await this.#declaration.follow(call)).existed
   }
 
   /** Resolves when all earlier calls have settled. */
   async flush(): Promise<void> {
-    await Promise.allSettled([this.#producer.flush(), this.#last, this.#declared])
+    await this.#declaration.follow(() => Promise.allSettled([this.#producer.flush(), this.#last]))
   }
 
   async close(): Promise<void> {
@@ -163,8 +166,12 @@ export class Adder {
     this.#producer.close()
   }
 
-  #call(operation: JobOperation, mayExist: boolean): Promise<JobOutcome> {
-    const deadlineMs = this.#cluster.clock.monotonicMs() + this.#producer.deliveryTimeoutMs
+  /** The deadline of a call that is made now. */
+  get #deadlineMs(): number {
+    return this.#cluster.clock.monotonicMs() + this.#producer.deliveryTimeoutMs
+  }
+
+  #call(operation: JobOperation, mayExist: boolean, deadlineMs: number): Promise<JobOutcome> {
     const result = new Promise<JobOutcome>((resolve, reject) => {
       this.#calls.push({ operation, mayExist, deadlineMs, resolve, reject })
     })
@@ -197,18 +204,21 @@ export class Adder {
       calls[0]!.deadlineMs,
       this.#progressAtMs + this.#producer.deliveryTimeoutMs,
     )
+    return this.#until(deadlineMs, (round) => this.#attempt(calls, round))
+  }
+
+  #until<R>(deadlineMs: number, attempt: (round: Round) => Promise<R>): Promise<R> {
     const { clock } = this.#cluster
     const round: Round = { deadlineMs, failure: undefined, isExpired: false }
     const { deliveryTimeoutMs, responseTimeoutMs } = this.#producer
     const limitMs = deadlineMs - deliveryTimeoutMs + responseTimeoutMs - clock.monotonicMs()
-    return inTime(clock, limitMs, this.#attempt(calls, round), () => {
+    return inTime(clock, limitMs, attempt(round), () => {
       round.isExpired = true
       return round.failure ?? deliveryTimedOut()
     })
   }
 
   async #attempt(calls: readonly Call[], round: Round): Promise<(JobOutcome | Error)[]> {
-    await this.#declared
     if (calls.some((one) => one.operation.key !== null)) await this.#producer.flush()
     const send = (partition: number, operations: JobOperation[]) =>
       this.#retried(round, () => this.#send(partition, operations, round))
@@ -219,22 +229,18 @@ export class Adder {
     })
   }
 
-  /** Has the broker keep unfinished jobs, also in a topic that somebody else has created. */
-  async #declare(): Promise<void> {
-    this.#declareAgainAtMs = undefined
-    const deadlineMs = this.#cluster.clock.monotonicMs() + DECLARE_MS
+  /** Rejects unless the broker keeps unfinished jobs, or is Apache Kafka, which cannot. */
+  async #declare(deadlineMs: number): Promise<void> {
     const operations = [{ ...BLANK, kind: DECLARE, id: '' }]
+    let attempts = 0
+    // Any leader can respond, so one partition that is offline does not stop the others.
+    const send = async (round: Round) =>
+      this.#send(attempts++ % (await this.#partitionCount()), operations, round)
     try {
-      await this.#retried({ deadlineMs }, () => this.#send(0, operations))
+      await this.#until(deadlineMs, (round) => this.#retried(round, () => send(round)))
     } catch (error) {
-      if (isTransient(error)) this.#declared = undefined
-      else if (hasCode(error, [...OF_USER.keys()])) {
-        this.#declareAgainAtMs = this.#cluster.clock.monotonicMs() + DECLARE_AGAIN_MS
-        if (this.#hasWarned) return
-        this.#hasWarned = true
-        const text = `retention may delete jobs of ${this.#topic} (${contextOf(error)})`
-        this.#log(text, { event: 'queue.no_retention_hold', queue: this.#topic })
-      }
+      const isKafka = error instanceof ClientError && error.code === 'unsupported'
+      if (!isKafka) throw this.#explained(error as Error)
     }
   }
 
@@ -248,14 +254,14 @@ export class Adder {
   async #send(
     partition: number,
     operations: JobOperation[],
-    round?: Round,
+    round: Round,
   ): Promise<(JobOutcome | Error)[]> {
     const cluster = this.#cluster
     const topic = this.#topic
     const places = [{ topic, partition }]
     const { leaderId } = await cluster.leader(topic, partition)
     const connection = await cluster.leaderNode(leaderId, places, 'jobs')
-    if (round?.isExpired) throw deliveryTimedOut()
+    if (round.isExpired) throw deliveryTimedOut()
     const asked = connection.request(
       queueJobs,
       { topic, partition, operations },

@@ -2,6 +2,7 @@
 
 import { ID_HEADER, RECEIPT_HEADER } from '../../base/wire/messages/1000-queue-jobs.ts'
 import type { Delivery } from '../client/share/locks.ts'
+import type { Codec } from '../client/topics/codec.ts'
 import type { JobContext } from './job.ts'
 
 /** The header of a job that has its own timeout, in milliseconds. */
@@ -18,6 +19,11 @@ export function headerOf({ headers }: Headed, name: string): string | undefined 
 export function headersOf({ headers }: Headed): Record<string, Buffer | null> {
   const given = headers.filter(({ key }) => !OWN_HEADERS.includes(key))
   return Object.fromEntries(given.map(({ key, value }) => [key, value]))
+}
+
+export function decodeJob<T>(codec: Codec<T>, { value, headers }: Delivery['record']): T {
+  if (value === null) throw new Error('the record has no value')
+  return codec.decodeWithHeaders ? codec.decodeWithHeaders(value, headers) : codec.decode(value)
 }
 
 export class Context implements JobContext {

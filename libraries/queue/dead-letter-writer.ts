@@ -7,7 +7,7 @@
  */
 import { RepeatedLine } from '../../base/repeated-line.ts'
 import type { Cluster } from '../client/cluster.ts'
-import { sendDeadLetter } from '../client/dead-letters.ts'
+import { deadLettersOf, sendDeadLetter } from '../client/dead-letters.ts'
 import type { Log } from '../client/observe/log.ts'
 import type { Delivery, Outcome } from '../client/share/locks.ts'
 import { messageOf } from './error-messages.ts'
@@ -61,7 +61,10 @@ export class DeadLetterWriter {
     const failure = { record, position: record, group, deliveryCount: attempt, thrown: message }
     while (!lock.isLost) {
       try {
-        await sendDeadLetter(failure, (letter) => producer.send(letter))
+        // Retention could delete the job of a letter without a copy. Only Odradek can keep the job
+        // instead without holding up its partition.
+        if (this.#support.hasDeadLetters) await producer.send(deadLettersOf(failure)[0]!)
+        else await sendDeadLetter(failure, (letter) => producer.send(letter))
         this.#log(`${text}; it was sent to ${deadLetter}`, {
           event: 'queue.dead_lettered',
           ...fields,

@@ -15,9 +15,10 @@ import { type AdminRequests, remoteRequests } from '../client/admin/requests.ts'
 import type { ReplayOptions, ReplayResult } from '../client/admin/types.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { withoutOrigin } from '../client/dead-letters.ts'
+import type { ConsumedRecord } from '../client/fetcher.ts'
 import { between, text, wholeMs } from '../client/options/values.ts'
-import type { Codec } from '../client/topics/codec.ts'
-import { headerOf, headersOf } from './context.ts'
+import { type Codec, NotReadyError, whenReady } from '../client/topics/codec.ts'
+import { decodeJob, headerOf, headersOf } from './context.ts'
 import type {
   DeadLetterOptions,
   DrainOptions,
@@ -117,7 +118,7 @@ export class Inspection {
     for await (const { letters } of (await this.#letters(options))?.pages(limit) ?? []) {
       for (const { record, origin } of letters) {
         failed.push({
-          job: decoded(codec, record.value),
+          job: await decoded(codec, record),
           id: headerOf(record, ID_HEADER) ?? null,
           key: record.key?.toString() ?? null,
           headers: headersOf(withoutOrigin(record)),
@@ -147,11 +148,18 @@ export class Inspection {
   }
 }
 
-/** A job may have failed because it cannot be decoded. */
-function decoded<T>(codec: Codec<T>, value: Buffer | null): T | undefined {
-  try {
-    return value === null ? undefined : codec.decode(value)
-  } catch {
-    return undefined
+/** A job may have failed because it cannot be decoded. Throws if its schema cannot be loaded. */
+async function decoded<T>(codec: Codec<T>, record: ConsumedRecord): Promise<T | undefined> {
+  const decode = () => {
+    try {
+      return decodeJob(codec, record)
+    } catch (error) {
+      if (error instanceof NotReadyError) throw error
+      return undefined
+    }
   }
+  const fail = (reason: string) => {
+    throw new UserError(`cannot decode the failed jobs while ${reason}`, 1, { code: 'unreachable' })
+  }
+  return (await whenReady(decode, () => true, fail))!.value
 }

@@ -68,9 +68,8 @@ export function logDifferences<T>(asked: Plan<T>, plan: Plan<T>, stored: QueueSe
     const field = FIELDS[option as Kept]
     report(option, old, asked[field] ?? false, plan[field] ?? false)
   }
-  // A worker that may not use the stored topic leaves it to the others.
   const old = stored.get(DEAD_LETTER_TOPIC)
-  if (old === undefined || (asked.isDefault.deadLetter && plan.deadLetter === undefined)) return
+  if (old === undefined) return
   const own = asked.isDefault.deadLetter ? `dlq.${queue}` : asked.deadLetter
   report('deadLetter', old || false, own ?? false, plan.deadLetter ?? false)
 }

@@ -287,7 +287,7 @@ class TopicQueue<T> implements Queue<T> {
         const connection = { cluster, producer: this.#parent?.producer }
         return {
           cluster,
-          adder: new Adder(connection, this.name, realRandom, create, this.#host.log),
+          adder: new Adder(connection, this.name, realRandom, create),
         }
       },
       (error: unknown) => {

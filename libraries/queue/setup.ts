@@ -29,8 +29,8 @@ import {
   untilApplied,
   writeQueueSettings,
 } from '../client/admin/queue-settings.ts'
-import { describeJobs } from '../client/admin/queues.ts'
-import { once, remoteRequests } from '../client/admin/requests.ts'
+import { declareTopic } from '../client/admin/queues.ts'
+import { remoteRequests } from '../client/admin/requests.ts'
 import {
   type Configs,
   createTopic,
@@ -39,7 +39,7 @@ import {
   writeConfigs,
 } from '../client/admin/setup.ts'
 import type { Cluster } from '../client/cluster.ts'
-import { check, hasCode } from '../client/errors.ts'
+import { check, contextOf, hasCode } from '../client/errors.ts'
 import type { Log } from '../client/observe/log.ts'
 import { INT_MAX } from '../client/options/values.ts'
 import { messageOf } from './error-messages.ts'
@@ -77,6 +77,8 @@ interface Found {
   /** Whether the group's settings were made for another queue, and this one can have its own. */
   readonly isJoining: boolean
   readonly hasDeadLetters: boolean
+  /** The error that kept the worker from adding the queue to `share.topics`. */
+  readonly whyUndeclared: unknown
 }
 
 /** No default is given up to make an option possible. */
@@ -94,6 +96,7 @@ const DEAD_LETTERS_LEVEL = 2
 const TAKES_DEAD_LETTERS = 'errors.deadletterqueue.group.enable'
 const MAX_BYTES = 'max.message.bytes'
 const LETTER_HEADER_BYTES = 8192
+const OR_DROP = 'to drop failed jobs instead, pass deadLetter: false'
 const DENIED = [
   TOPIC_AUTHORIZATION_FAILED,
   GROUP_AUTHORIZATION_FAILED,
@@ -144,10 +147,8 @@ async function prepareTopic(
 export async function prepareGroup<T>(cluster: Cluster, asked: Plan<T>, log: Log) {
   // This throws on a broker without share groups, whose other errors would be confusing.
   ;(await cluster.any()).version(shareFetch as never)
-  const found = await findGroup(cluster, asked, log)
-  const attempts = found.current.has(DELIVERY_LIMIT)
-    ? asked.attempts
-    : await fit(cluster, asked, log)
+  const found = await findGroup(cluster, asked)
+  const attempts = found.current.has(DELIVERY_LIMIT) ? asked.attempts : await fit(cluster, asked)
   // The settings of the whole group are those of its first queue.
   const { topic, group } = asked
   const own = topicOverridesOf(found.current.get(SHARE_TOPICS), topic)
@@ -165,38 +166,37 @@ export async function prepareGroup<T>(cluster: Cluster, asked: Plan<T>, log: Log
       : [{ ...plan, deadLetter }]
   const stored = found.current.get(DEAD_LETTER_TOPIC) || `dlq.${topic}`
   const defaults = isForeign(DEAD_LETTER_TOPIC) ? [`dlq.${topic}`, stored] : [stored]
-  const deadLetters = plan.isDefault.deadLetter
-    ? [...new Set(defaults), undefined]
-    : [plan.deadLetter]
+  const deadLetters = plan.isDefault.deadLetter ? [...new Set(defaults)] : [plan.deadLetter]
   // The ACLs may not allow a default, in which case the next one applies.
   const failures: unknown[] = []
   for (const candidate of deadLetters.flatMap(plans)) {
-    try {
-      const configured = await configure(found, candidate)
-      logDifferences(asked, candidate, kept, log)
-      await checkRetentionHold(cluster, topic, log)
-      if (candidate.deadLetter !== undefined || !plan.isDefault.deadLetter) return configured
-      log(`the worker cannot use the dead-letter topic ${defaults[0]}: ${messageOf(failures[0])}`, {
-        event: 'queue.no_dead_letter_topic',
-        queue: topic,
-      })
-      return configured
-    } catch (error) {
+    const configured = await configure(found, candidate).catch((error: unknown) => {
       if (error instanceof AttemptsError) throw error
       if (!(error instanceof UserError || hasCode(error, INVALID))) throw error
       failures.push(error)
-    }
+    })
+    if (configured === undefined) continue
+    await expectKept(found, asked)
+    logDifferences(asked, candidate, kept, log)
+    return configured
   }
   throw failures.at(-1)
 }
 
-/** Call this after configuring the group, which can start the hold. */
-async function checkRetentionHold(cluster: Cluster, topic: string, log: Log): Promise<void> {
-  await describeJobs(once(remoteRequests(cluster)), topic, {}, 1).catch((error: unknown) => {
-    if (!hasCode(error, [POLICY_VIOLATION])) return
-    const text = `retention may delete jobs of ${topic} (${messageOf(error)})`
-    log(text, { event: 'queue.no_retention_hold', queue: topic })
+/** Throws UserError if retention could delete jobs that the group has not finished. */
+async function expectKept({ cluster, whyUndeclared }: Found, { topic, group }: GroupPlan) {
+  await declareTopic(remoteRequests(cluster), topic).catch((cause: unknown) => {
+    if (!hasCode(cause, [POLICY_VIOLATION, INVALID_TOPIC_EXCEPTION])) throw cause
+    throw new UserError(`queue ${topic}: ${contextOf(cause)}`, 1, { code: 'conflict', cause })
   })
+  // A leader always looks up the progress of the group that has the queue's name.
+  if (whyUndeclared === undefined || group === topic) return
+  const text =
+    `retention could delete the jobs of group ${group}, because the worker cannot add ${topic} ` +
+    `to its setting ${SHARE_TOPICS} (${messageOf(whyUndeclared)}); grant the worker AlterConfigs ` +
+    'on the group, or have an administrator add it'
+  const code = hasCode(whyUndeclared, DENIED) ? 'unauthorized' : 'invalid'
+  throw new UserError(text, 1, { code, cause: whyUndeclared })
 }
 
 /** Returns the settings that a worker or an administrator has given this queue. */
@@ -218,10 +218,11 @@ async function storedOf(
   return new Map([...current].filter(([name]) => isKept(name) && !isIgnored(name)))
 }
 
-async function findGroup(cluster: Cluster, { topic, group }: GroupPlan, log: Log): Promise<Found> {
+async function findGroup(cluster: Cluster, { topic, group }: GroupPlan): Promise<Found> {
   const requests = remoteRequests(cluster)
   const source = { queue: topic, group }
   const current = new Map(await readQueueSettings(requests, source))
+  let whyUndeclared: unknown
   try {
     // Of two queues that start together, at least the second one then sees the other.
     if (current.has(SHARE_TOPICS) && (await declareQueue(requests, source, current))) {
@@ -230,19 +231,25 @@ async function findGroup(cluster: Cluster, { topic, group }: GroupPlan, log: Log
   } catch (error) {
     if (!hasCode(error, [...DENIED, ...INVALID])) throw error
     if (hasCode(error, INVALID)) current.delete(SHARE_TOPICS)
-    const text = `retention may delete jobs, because ${SHARE_TOPICS} of ${group} lacks ${topic}`
-    log(`${text} (${messageOf(error)})`, { event: 'queue.no_retention_hold', queue: topic })
+    whyUndeclared = error
   }
   // Kafka 4.4 has the setting too, but archives a job whose dead letter it cannot write.
   const isOdradek = current.has(BACKOFF)
   const hasDeadLetters = isOdradek && (await shareVersion(cluster)) >= DEAD_LETTERS_LEVEL
   const sharing = await sharingOf(requests, source, current)
   const isJoining = sharing === 'joining' && current.has(SHARE_TOPICS)
-  return { cluster, current, hasDeadLetters, isShared: sharing !== 'alone', isJoining }
+  return {
+    cluster,
+    current,
+    hasDeadLetters,
+    isShared: sharing !== 'alone',
+    isJoining,
+    whyUndeclared,
+  }
 }
 
 /** Returns the attempts on Kafka 4.2, where all groups have the broker's delivery limit. */
-async function fit<T>(cluster: Cluster, { topic, attempts, isDefault }: Plan<T>, log: Log) {
+async function fit<T>(cluster: Cluster, { attempts, deadLetter, isDefault }: Plan<T>) {
   const name = `group.${DELIVERY_LIMIT}`
   const broker = (await cluster.metadata([])).brokers[0]!.nodeId
   const limit = await configs.readConfigs(remoteRequests(cluster), { broker }).then(
@@ -250,15 +257,11 @@ async function fit<T>(cluster: Cluster, { topic, attempts, isDefault }: Plan<T>,
     (error) => (hasCode(error, DENIED) ? LIMIT_DEFAULT : Promise.reject(error)),
   )
   if (isDefault.attempts) return Math.min(attempts, limit - 1)
-  if (attempts > limit)
-    throw new UserError(`attempts can be at most the broker's ${name} of ${limit}`, 1, {
-      code: 'unsupported',
-    })
-  if (attempts === limit) {
-    const text = `with ${limit} attempts, this broker drops a job whose last attempt is interrupted`
-    log(`${text}; use fewer, or raise ${name}`, { event: 'queue.no_spare_delivery', queue: topic })
-  }
-  return attempts
+  // The broker drops a job whose last delivery is interrupted, so one more writes its dead letter.
+  const most = isDefault.deadLetter || deadLetter !== undefined ? limit - 1 : limit
+  if (attempts <= most) return attempts
+  const text = `attempts can be at most ${most} with the broker's ${name} of ${limit}`
+  throw new UserError(`${text}; use fewer, or raise that limit`, 1, { code: 'unsupported' })
 }
 
 async function configure<T>(found: Found, plan: Plan<T>) {
@@ -274,7 +277,13 @@ async function configure<T>(found: Found, plan: Plan<T>) {
       : undefined,
   }
   const settings = await withLimit(found, plan, support, settingsOf(plan, support, current))
-  if (plan.deadLetter !== undefined) await prepareDeadLetters(cluster, plan, support)
+  if (plan.deadLetter !== undefined) {
+    await prepareDeadLetters(cluster, plan, support).catch((error: unknown) => {
+      if (!(error instanceof UserError || hasCode(error, INVALID))) throw error
+      const code = error instanceof UserError ? error.code : 'invalid'
+      throw new UserError(`${messageOf(error)}; ${OR_DROP}`, 1, { code, cause: error })
+    })
+  }
   await apply(found, plan, settings)
   return { plan, support }
 }
@@ -391,7 +400,9 @@ async function apply(found: Found, plan: GroupPlan, settings: Configs, validateO
         : `the broker rejected the settings of group ${group} (${(error as Error).message}):`
     const isUndeclared = hasCode(error, DENIED) && current.get(SHARE_TOPICS) === ''
     const declaration = isUndeclared ? `, ${SHARE_TOPICS}=${queue}` : ''
-    throw new UserError(`${text} ${list}${declaration}`, 1, {
+    const isOfLetters =
+      plan.deadLetter !== undefined && changes.some(([name]) => name === DEAD_LETTER_TOPIC)
+    throw new UserError(`${text} ${list}${declaration}${isOfLetters ? `; ${OR_DROP}` : ''}`, 1, {
       code: hasCode(error, DENIED) ? 'unauthorized' : 'invalid',
       cause: error,
     })
@@ -419,7 +430,8 @@ export async function prepareDeadLetters(
   const optIn = { [TAKES_DEAD_LETTERS]: 'true' }
   await prepareTopic(cluster, name, -1, {
     'cleanup.policy': 'delete',
-    ...(hasDeadLetters && optIn),
+    // Only a broker that writes dead letters keeps them until they are replayed or discarded.
+    ...(hasDeadLetters ? optIn : { 'retention.ms': '-1', 'retention.bytes': '-1' }),
     ...(!(await topicExists(cluster, name).catch(() => true)) &&
       (await roomFor(cluster, plan.topic))),
   })

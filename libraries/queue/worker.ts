@@ -20,7 +20,7 @@ import { INT_MAX } from '../client/options/values.ts'
 import { ShareConsumer } from '../client/share/consumer.ts'
 import type { Delivery, Lock, Outcome, Release } from '../client/share/locks.ts'
 import { type Codec, NotReadyError, whenReady } from '../client/topics/codec.ts'
-import { Context, headerOf, TIMEOUT_HEADER } from './context.ts'
+import { Context, decodeJob, headerOf, TIMEOUT_HEADER } from './context.ts'
 import { CrashGuard } from './crash-guard.ts'
 import { DeadLetterWriter } from './dead-letter-writer.ts'
 import { explained, messageOf } from './error-messages.ts'
@@ -332,7 +332,7 @@ export class QueueWorker<T> {
     }
     let job: T
     try {
-      job = this.#decode(delivery)
+      job = decodeJob(this.#deps.codec, delivery.record)
     } catch (error) {
       if (error instanceof NotReadyError) return this.#awaitCodec(delivery, context)
       return this.#giveUp(delivery, `cannot decode the job: ${messageOf(error)}`)
@@ -358,12 +358,6 @@ export class QueueWorker<T> {
     }
   }
 
-  #decode({ record: { value, headers } }: Delivery): T {
-    const { codec } = this.#deps
-    if (value === null) throw new Error('the record has no value')
-    return codec.decodeWithHeaders ? codec.decodeWithHeaders(value, headers) : codec.decode(value)
-  }
-
   /**
    * Stops fetching until the codec has loaded the job's schema. The job is given back, because a
    * crash during the wait would use its attempt. On Kafka a release would too, so there it is held.
@@ -380,7 +374,7 @@ export class QueueWorker<T> {
     // The next attempt reports a job that turns out to be undecodable.
     const decode = () => {
       try {
-        this.#decode(delivery)
+        decodeJob(this.#deps.codec, delivery.record)
       } catch (error) {
         if (error instanceof NotReadyError) throw error
       }

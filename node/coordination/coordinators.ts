@@ -27,6 +27,7 @@ import { limitOf } from '../client-state/heap.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { ClusterLags } from '../health/samples/cluster-lags.ts'
 import { groupOptions, transactionOptions } from '../options.ts'
+import type { Relay } from '../relay/relay.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 import { Shares } from '../share/shares.ts'
 import { ImageClusterView } from './cluster-view.ts'
@@ -43,6 +44,7 @@ export interface CoordinatorsDeps {
   readonly settings: Settings
   readonly logger: Logger
   readonly partitions: Partitions
+  readonly relay: Relay
   readonly topics: NodeTopics
   readonly producerIds: ProducerIds
   readonly controller: ControllerPort
@@ -97,7 +99,13 @@ export class Coordinators {
       () => member.settings(),
     )
     const shareTopic = lookUp(SHARE_STATE_TOPIC)
-    this.shares = new Shares({ ...deps, ...common, cluster: this.cluster, stateTopic: shareTopic })
+    this.shares = new Shares({
+      ...deps,
+      ...common,
+      cluster: this.cluster,
+      stateTopic: shareTopic,
+      groups: () => this.groups,
+    })
     this.groups = new GroupCoordinator({
       ...common,
       share: { states: this.shares.calls, measure: (positions) => deps.lags.measure(positions) },

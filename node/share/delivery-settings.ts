@@ -1,5 +1,4 @@
 /** Reads the delivery settings of share groups, and caches them until the metadata changes. */
-import { SHARE_TOPICS, shareTopicsOf } from '../../base/wire/queue/share-topics.ts'
 import { resetDurationMs } from '../../kafka/config/validators.ts'
 import type { ClusterView } from '../../kafka/coordinator/group/cluster-view.ts'
 import type { DeliverySettings } from '../../kafka/coordinator/share/leader/settings.ts'
@@ -55,8 +54,5 @@ function deliverySettings(cluster: ClusterView, groupId: string, topic: string):
     rateIntervalMs: number('share.rate.limit.interval.ms'),
     deadLetterTopic: hasDeadLetters ? text('errors.deadletterqueue.topic.name') : '',
     copiesDeadLetters: isOn('errors.deadletterqueue.copy.record.enable'),
-    isQueue: shareTopicsOf(cluster.groupSetting(groupId, SHARE_TOPICS)).some(
-      (one) => one.topic === topic,
-    ),
   }
 }

@@ -29,7 +29,7 @@ import {
   SCHEDULE,
   sizeOf,
 } from '../../base/wire/messages/1000-queue-jobs.ts'
-import { SHARE_TOPICS, timerGroupOf } from '../../base/wire/queue/share-topics.ts'
+import { timerGroupOf } from '../../base/wire/queue/share-topics.ts'
 import { isInternalTopic } from '../../base/wire/topic-names.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
 import { settingNames } from '../../kafka/api/required-acls.ts'
@@ -50,11 +50,13 @@ import {
 import { queuedBytesMax } from '../../kafka/coordinator/share/queue/records.ts'
 import { outcomeOf } from '../../kafka/gate.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
-import { groupsByQueue, isClaimOfReader, isDenied } from '../../kafka/metadata/image/queues.ts'
+import { groupsByQueue, isDenied } from '../../kafka/metadata/image/queues.ts'
 import type { QueuesPort } from '../../kafka/share-ports.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { RetentionHold } from '../../storage/log/retention.ts'
 import type { Partitions } from '../replicas/partitions.ts'
+import { DeadLetterHold, type DeadLetterHoldDeps } from './dead-letter-hold.ts'
+import { takesDeadLetters } from './dead-letter-topics.ts'
 
 export interface QueuesDeps {
   readonly clock: Clock
@@ -63,6 +65,7 @@ export interface QueuesDeps {
   readonly controller: ControllerPort
   readonly states: ShareStateClient
   readonly led: LedPartitions
+  readonly replays: DeadLetterHoldDeps['replays']
   settings(): Settings
 }
 
@@ -75,14 +78,15 @@ const FOLLOWING: RetentionHold = { offset: 0, onHeld() {} }
 const notAQueue = (topic: string): Failure => ({
   errorCode: POLICY_VIOLATION,
   message:
-    `Topic ${topic} is not marked as a queue. To protect its jobs and their ordering by key, ` +
-    `have an administrator run ` +
+    `Topic ${topic} lacks ${ENABLE}=true, so retention could delete its jobs. ` +
+    'Have an administrator run ' +
     `\`${commandOf('odradek topic alter', [topic], ['--config', `${ENABLE}=true`])}\`.`,
 })
 
 export class Queues implements QueuesPort {
   readonly #deps: QueuesDeps
   readonly #open = new Map<Partition, QueuePartition>()
+  readonly #letterHolds = new Map<Partition, DeadLetterHold>()
   /** The metadata for which partitions were last opened, and from which `#groups` comes. */
   #applied: Pick<MetadataImage, 'configs' | 'features'> | undefined
   #grouped: MetadataImage['configs'] | undefined
@@ -95,6 +99,10 @@ export class Queues implements QueuesPort {
 
   all(): QueuePartition[] {
     return [...this.#open.values()].filter(({ isOpen }) => isOpen)
+  }
+
+  deadLetterHolds(): DeadLetterHold[] {
+    return [...this.#letterHolds.values()].filter(({ isOpen }) => isOpen)
   }
 
   /** Returns undefined unless the replica leads a queue's partition. */
@@ -129,6 +137,11 @@ export class Queues implements QueuesPort {
   onMetadata(): void {
     const { image } = this.#deps.partitions
     for (const [replica, { isOpen }] of [...this.#open]) if (!isOpen) this.open(replica)
+    for (const [replica, hold] of this.#letterHolds) {
+      if (hold.isOpen && this.#keepsLetters(replica.topic)) continue
+      hold.close()
+      this.#letterHolds.delete(replica)
+    }
     if (image.configs === this.#applied?.configs && image.features === this.#applied.features)
       return
     this.#applied = { configs: image.configs, features: image.features }
@@ -142,10 +155,32 @@ export class Queues implements QueuesPort {
   }
 
   holdOf(topic: string, index: number): RetentionHold | undefined {
-    if (!this.#isQueue(topic) || !(this.#keepsJobs(topic) || this.#hasTimers(topic)))
-      return undefined
+    const isHeld = this.#holdsJobs(topic)
+    if (!isHeld && !this.#keepsLetters(topic)) return undefined
     const replica = this.#deps.partitions.find(topic, index)
-    return (replica && this.open(replica)?.hold) ?? FOLLOWING
+    return (replica && (isHeld ? this.open(replica)?.hold : this.#lettersOf(replica))) ?? FOLLOWING
+  }
+
+  #holdsJobs(topic: string): boolean {
+    return this.#isQueue(topic) && (this.#keepsJobs(topic) || this.#hasTimers(topic))
+  }
+
+  /** A dead-letter topic that is itself a queue keeps what its own workers have not finished. */
+  #keepsLetters(topic: string): boolean {
+    return takesDeadLetters(this.#deps.partitions.image, topic) && !this.#holdsJobs(topic)
+  }
+
+  #lettersOf(replica: Partition): DeadLetterHold | undefined {
+    const known = this.#letterHolds.get(replica)
+    if (known?.isOpen) return known
+    known?.close()
+    if (this.#isClosed || readerError(replica) !== NONE) return undefined
+    const { clock, replays, partitions } = this.#deps
+    const isQueue = (topic: string) => partitions.image.topics.has(topic) && this.#keepsJobs(topic)
+    const bytesMaxOf = (topic: string) => this.#number(topic, HOLD_BYTES)
+    const hold = new DeadLetterHold({ clock, replays, isQueue, bytesMaxOf }, replica)
+    this.#letterHolds.set(replica, hold)
+    return hold
   }
 
   settingsOf(topic: string): QueueSettings {
@@ -164,22 +199,17 @@ export class Queues implements QueuesPort {
   ): Promise<QueueJobsResponse | Failure> {
     const { topic, operations, countedGroup } = request
     const replica = this.#deps.partitions.find(topic, request.partition)
+    const absent = operations.map(() => ({ errorCode: NONE, existed: false, offset: -1 }))
+    // A worker may not send operations, so it declares its queue with a request for nothing.
+    const isEmpty = operations.length === 0 && countedGroup === null && !request.listsSchedules
+    const isDeclaration = isEmpty || (operations.length === 1 && operations[0]!.kind === DECLARE)
+    if (isDeclaration && replica !== undefined) {
+      const failure = await this.#declare(replica, permissions)
+      return failure ?? { errorCode: NONE, results: absent, schedules: [] }
+    }
     const errorCode = readerError(replica)
     if (replica === undefined || errorCode !== NONE)
       return { errorCode, message: errorName(errorCode) }
-    // A request that asks for nothing else checks whether retention keeps the jobs.
-    const isCheck = operations.length === 0 && countedGroup === null && !request.listsSchedules
-    if (isCheck && !this.#keepsJobs(topic)) return notAQueue(topic)
-    const absent = operations.map(() => ({ errorCode: NONE, existed: false, offset: -1 }))
-    if (operations.length === 1 && operations[0]!.kind === DECLARE) {
-      return (
-        (await this.#declare(replica, permissions)) ?? {
-          errorCode: NONE,
-          results: absent,
-          schedules: [],
-        }
-      )
-    }
     if (operations.length === 1 && operations[0]!.kind === ENABLE_TICK_IDS) {
       return { errorCode, results: [{ errorCode, existed: true, offset: -1 }], schedules: [] }
     }
@@ -215,6 +245,7 @@ export class Queues implements QueuesPort {
     this.#isClosed = true
     for (const partition of this.#open.values()) partition.close()
     this.#open.clear()
+    for (const hold of this.#letterHolds.values()) hold.close()
   }
 
   async #count(replica: Partition, jobs: Jobs, groupId: string) {
@@ -240,8 +271,8 @@ export class Queues implements QueuesPort {
   /** Makes sure that every later leader of the partition will look for its delayed jobs. */
   async #enable(replica: Partition, permissions: ClientPermissions): Promise<Failure | undefined> {
     const { topic } = replica
-    const wasEnabled = this.#hasTimers(topic)
-    const failure = await this.#declare(replica, permissions, true)
+    const wasEnabled = this.#isEnabled(topic)
+    const failure = await this.#declare(replica, permissions)
     if (failure !== undefined || wasEnabled) return failure
     return {
       errorCode: COORDINATOR_LOAD_IN_PROGRESS,
@@ -249,14 +280,10 @@ export class Queues implements QueuesPort {
     }
   }
 
-  /**
-   * Sets `queue.enable`, unless an administrator has set it to false. If the client may not, this
-   * records in the timer group that the topic has jobs.
-   */
+  /** Fails unless the topic has `queue.enable=true`, or lacks a value and this can set it. */
   async #declare(
-    { topic, log }: Partition,
+    { topic, log, tier }: Partition,
     permissions: ClientPermissions,
-    needsTimers = false,
   ): Promise<Failure | undefined> {
     const { partitions, controller } = this.#deps
     if (isInternalTopic(topic) || log.config.isCompacted) {
@@ -264,21 +291,17 @@ export class Queues implements QueuesPort {
       return { errorCode: INVALID_TOPIC_EXCEPTION, message }
     }
     if (this.#isEnabled(topic)) return undefined
-    if (overridesOf(partitions.image, RESOURCE.topic, topic).has(ENABLE)) {
-      return { errorCode: POLICY_VIOLATION, message: `Topic ${topic} has ${ENABLE}=false.` }
+    if (tier.isMirroring || overridesOf(partitions.image, RESOURCE.topic, topic).has(ENABLE))
+      return notAQueue(topic)
+    // A valid claim of a group stands for the consent of the topic's owner.
+    const isUser = (['read', 'write'] as const).some((to) => permissions.allows(to, 'topic', topic))
+    if (!(isUser && this.#keepsJobs(topic)) && !mayConfigureTopic(permissions, topic))
+      return notAQueue(topic)
+    const configs = [{ name: ENABLE, configOperation: 0, value: 'true' }]
+    const request = {
+      resources: [{ resourceType: RESOURCE.topic, resourceName: topic, configs }],
+      validateOnly: false,
     }
-    // A valid claim stands for the consent of the topic's owner, and so do a reader and a writer.
-    const isAllowed =
-      this.#keepsJobs(topic) ||
-      this.#groupsOf(topic).some((group) => isClaimOfReader(partitions.image, group, topic)) ||
-      mayConfigureTopic(permissions, topic)
-    const outcome = isAllowed || needsTimers ? undefined : notAQueue(topic)
-    if (!isAllowed && this.#hasTimers(topic)) return outcome
-    const [resourceType, resourceName, name, value] = isAllowed
-      ? [RESOURCE.topic, topic, ENABLE, 'true']
-      : [RESOURCE.group, timerGroupOf(topic), SHARE_TOPICS, topic]
-    const configs = [{ name, configOperation: 0, value }]
-    const request = { resources: [{ resourceType, resourceName, configs }], validateOnly: false }
     const [response] = (await controller.ask(incrementalAlterConfigs, request)).responses
     permissions.noteChange({
       request: 'QueueJobs',
@@ -286,9 +309,9 @@ export class Queues implements QueuesPort {
       ...outcomeOf(response),
     })
     const { errorCode = REQUEST_TIMED_OUT, errorMessage } = response ?? {}
-    if (errorCode === NONE) return outcome
+    if (errorCode === NONE) return undefined
     const reason = errorMessage ?? errorName(errorCode)
-    const message = `Cannot set ${name} for topic ${topic}: ${reason}`
+    const message = `Cannot set ${ENABLE} for topic ${topic}: ${reason}`
     return { errorCode, message }
   }
 

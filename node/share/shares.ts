@@ -16,9 +16,10 @@ import type { Partitions } from '../replicas/partitions.ts'
 import { NodeDeadLetterTopics } from './dead-letter-topics.ts'
 import { cachedDeliverySettings } from './delivery-settings.ts'
 import { Queues } from './queues.ts'
+import { ReplayOffsets, type ReplayOffsetsDeps } from './replay-offsets.ts'
 import { ShareCalls } from './share-calls.ts'
 
-export interface SharesDeps {
+export interface SharesDeps extends Pick<ReplayOffsetsDeps, 'relay' | 'groups'> {
   readonly clock: Clock
   readonly turn: Turn
   readonly logger: Logger
@@ -82,7 +83,8 @@ export class Shares {
       admitState: deps.admitState,
     })
     const led = this.fetches.partitions
-    this.queues = new Queues({ ...deps, clock, settings, states: calls, led })
+    const replays = new ReplayOffsets(deps)
+    this.queues = new Queues({ ...deps, clock, settings, states: calls, led, replays })
   }
 
   close(): void {

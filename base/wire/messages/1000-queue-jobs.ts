@@ -36,7 +36,7 @@ export const UNCLAIM = 7
 /** Like ADD, for a dead letter. Its token is remembered until a CONFIRM, or for a day. */
 export const REPLAY = 8
 export const CONFIRM = 9
-/** Sets `queue.enable`, unless the topic has a value for it or the client may not. */
+/** Fails unless the topic has `queue.enable=true`, or lacks a value and the client may set it. */
 export const DECLARE = 10
 /** Does nothing, and responds with `existed`; see docs/internals/migrations.md#due-for-deletion. */
 export const ENABLE_TICK_IDS = 11

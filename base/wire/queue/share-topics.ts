@@ -35,9 +35,8 @@ export function topicOverridesOf(
 }
 
 /**
- * A client that may only write can add jobs to a topic that is no queue. This group then names the
- * topic, so that later leaders look for delayed jobs, and so that a reader's later claim
- * takes effect. It never has members.
+ * A topic without `queue.enable` can have stored delayed jobs and schedules. This group then names
+ * the topic, so that its leaders still run them. It has no members, and nothing adds to it.
  */
 export const timerGroupOf = (topic: string): string => `__timers.${topic}`
 

@@ -25,8 +25,7 @@ async function sendThroughCut(all: Operated, random: SimRandom): Promise<void> {
   const settings = { deliveryTimeoutMs: TIMEOUT_MS }
   const client = clientOn(cluster, random, settings)
   const connection = { cluster, producer: new Producer(cluster, settings) }
-  const nothing = async () => {}
-  const adder = new Adder(connection, 'jobs', random, nothing, nothing)
+  const adder = new Adder(connection, 'jobs', random, async () => {})
   const add = (options: object) => adder.add(recordOf(Buffer.of(), {}), termsOf(options, 0))
   const [written, unwritten]: [string[], string[]] = [[], []]
   const send = (value: string) =>

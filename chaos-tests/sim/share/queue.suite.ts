@@ -179,25 +179,6 @@ function settingsTests(): void {
       await assert.rejects(all.ask(q.add('plain text', options)), /no schema ID/)
     }
   })
-
-  scenario('holds retention in a topic that an administrator has created', async (all) => {
-    for (const topic of ['jobs', 'opted-out']) {
-      await all.make(topic, [1])
-      await configure(all, { 'retention.ms': '1000', 'segment.ms': '1000' }, topic)
-    }
-    await configure(all, { 'queue.enable': 'false' }, 'opted-out')
-    const [q, other] = [new SimQueue(all, 'jobs'), new SimQueue(all, 'opted-out')]
-    await all.ask(Promise.all([q.add('job'), other.add('job')]))
-    await runFor(all, 120_000)
-    assert.deepEqual([(await q.counts()).waiting, q.events], [1, []])
-    assert.deepEqual([await other.counts(), other.events], [NONE_LEFT, ['queue.no_retention_hold']])
-    await all.ask(other.add('denied again'))
-    await runFor(all, 120_000)
-    await configure(all, { 'queue.enable': null }, 'opted-out')
-    await all.ask(other.add('kept'))
-    await runFor(all, 120_000)
-    assert.deepEqual([(await other.counts()).waiting, other.events.length], [1, 1])
-  })
 }
 
 function groupTests(): void {

@@ -32,9 +32,13 @@ export class SimQueue {
   readonly client: Cluster
   readonly adder: Adder
   readonly events: string[] = []
+  readonly lines: string[] = []
   readonly #all: Operated
   readonly #random: SimRandom
-  readonly #log = (_line: string, { event }: LogFields) => void this.events.push(event)
+  readonly #log = (line: string, { event }: LogFields) => {
+    this.lines.push(line)
+    this.events.push(event)
+  }
 
   constructor(all: Operated, name: string, partitions = 1) {
     const client = all.connect()
@@ -43,7 +47,7 @@ export class SimQueue {
     this.#all = all
     this.#random = new SimRandom(`${client.options.clientId} ${all.cluster.nowMs}`)
     const create = () => prepareQueue(client, name, partitions)
-    this.adder = new Adder({ cluster: client }, name, this.#random, create, this.#log)
+    this.adder = new Adder({ cluster: client }, name, this.#random, create)
   }
 
   static async open(all: Operated, name = 'jobs', partitions = 1): Promise<SimQueue> {

@@ -515,12 +515,12 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     request: OffsetFetchRequest,
   ): Promise<OffsetFetchResponse> {
     const { requireStable } = request
-    const responses = request.groups.map((group) => this.#fetch(group, requireStable))
+    const responses = request.groups.map((group) => this.offsetsOf(group, requireStable))
     const groups = await Promise.all(responses)
     return { topics: [], errorCode: NONE, groups }
   }
 
-  async #fetch(
+  async offsetsOf(
     group: OffsetFetchRequest['groups'][number],
     requireStable: boolean,
   ): Promise<FetchedGroup> {

@@ -29,8 +29,8 @@ export function claimsOf(group: string, settings: ReadonlyMap<string, string | n
 }
 
 /**
- * The claim of a reader takes effect once the topic's owner makes it a queue. If the owner has not
- * decided, it also takes effect once a writer has added a job, whichever of the two came first.
+ * The claim of a reader takes effect while the topic is a queue. If the topic has no value for
+ * `queue.enable`, a stored entry in its timer group counts too, because its jobs are being kept.
  */
 export function isDenied(image: MetadataImage, group: string, claim: Claim): boolean {
   const mark = markOf(image, group, claim)
@@ -38,11 +38,6 @@ export function isDenied(image: MetadataImage, group: string, claim: Claim): boo
   const topic = claim.split(' ')[1]!
   const overrides = overridesOf(image, RESOURCE.topic, topic)
   return !(overrides.has(QUEUE_ENABLE) ? isQueue(overrides) : hasWriter(image, topic))
-}
-
-/** Whether a reader has asked retention to keep the topic's jobs for this group. */
-export function isClaimOfReader(image: MetadataImage, group: string, topic: string): boolean {
-  return markOf(image, group, `retention ${topic}`) === 'reader'
 }
 
 function markOf(image: MetadataImage, group: string, claim: Claim): string | undefined {

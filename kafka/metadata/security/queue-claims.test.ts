@@ -62,7 +62,7 @@ describe('kafka/metadata/security/queue-claims', () => {
       const removed = set(claimed, 'group', 'g', { 'share.topics': null })
       assert.deepEqual(effectsOf(set(removed, 'group', 'g', CLAIMS, 'create')), [true, true])
       const namesake = set(EMPTY_IMAGE, 'group', 't', { 'share.ordering': 'key' }, right)
-      assert.equal(orderingGroupOf(namesake, 't'), isWorker ? 't' : undefined)
+      assert.equal(orderingGroupOf(namesake, 't'), isOwner ? 't' : undefined)
     })
 
     it(`judges a claim with ${right} as if no user without Read had made it before`, () => {
@@ -75,16 +75,19 @@ describe('kafka/metadata/security/queue-claims', () => {
     })
   }
 
-  it("lets queue.enable=false win over a reader's new claim only", () => {
-    const disable = (image: MetadataImage) => set(image, 'topic', 't', { 'queue.enable': 'false' })
-    const claim = (image: MetadataImage) => set(image, 'group', 't', CLAIMS, 'read', APPEND)
-    assert.equal(isDenied(claim(disable(EMPTY_IMAGE)), 't', 'retention t'), true)
-    assert.equal(isDenied(claim(disable(claim(EMPTY_IMAGE))), 't', 'retention t'), false)
+  it("applies a reader's claim only to a queue, whatever the name of the group", () => {
+    for (const group of ['g', 't']) {
+      const claimed = set(EMPTY_IMAGE, 'group', group, CLAIMS, 'read', APPEND)
+      for (const value of [null, 'false', 'true']) {
+        const image = set(claimed, 'topic', 't', { 'queue.enable': value })
+        assert.equal(isDenied(image, group, 'retention t'), value !== 'true')
+      }
+    }
   })
 
-  it("joins a reader's claim and a writer's job in either order, unless the owner objects", () => {
+  it("honours a reader's claim on a topic with stored timers, unless the owner objects", () => {
     for (const claimant of ['describe', 'write', 'read']) {
-      // A broker records the job, with the permissions of an owner.
+      // A broker has stored the entry, with the permissions of an owner.
       for (const recorder of ['describe', 'read', 'create']) {
         const claim = (image: MetadataImage) => set(image, 'group', 'g', CLAIMS, claimant)
         const add = (image: MetadataImage) =>

@@ -1,7 +1,7 @@
 /** Decides which claims of a share group on a topic take effect (see image/queues.ts). */
 import { SHARE_TOPICS, shareTopicsOf } from '../../../base/wire/queue/share-topics.ts'
 import { type ClientPermissions, mayConfigureTopic } from '../../client-permissions.ts'
-import { isQueue, QUEUE_ENABLE } from '../../config/topic-log-config.ts'
+import { isQueue } from '../../config/topic-log-config.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../image/image.ts'
 import { claimsOf, DENIED_CLAIMS } from '../image/queues.ts'
 import type { MetadataRecord } from '../image/records.ts'
@@ -27,9 +27,7 @@ export function decideClaims(
   const configured = new Set([group, ...appended.map(({ topic }) => topic)])
   const markOf = (topic: string) => {
     const isReader = permissions.allows('read', 'topic', topic)
-    const ofTopic = overridesOf(image, RESOURCE.topic, topic)
-    // AlterConfigs on the group that has the topic's name is the role of a queue's first worker.
-    if (isReader && (ofTopic.has(QUEUE_ENABLE) ? isQueue(ofTopic) : group === topic)) return null
+    if (isReader && isQueue(overridesOf(image, RESOURCE.topic, topic))) return null
     if (mayConfigureTopic(permissions, topic)) return null
     return isReader ? 'reader' : 'stranger'
   }

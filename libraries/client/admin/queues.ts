@@ -65,20 +65,40 @@ export function describeJobs(
   asked: Pick<Written<typeof queueJobs.request>, 'countedGroup' | 'listsSchedules'>,
   partitionsMax?: number,
 ): Promise<(Infer<typeof queueJobs.response> | undefined)[]> {
-  const describe = async (nodeId: number, partition: number) => {
-    const what = `jobs of ${topic}-${partition}`
-    if (nodeId < 0) check(LEADER_NOT_AVAILABLE, what)
-    const body = { topic, partition, operations: [], ...asked }
-    try {
-      return succeeded(await requests.send({ to: { nodeId }, api: queueJobs, body }), what)
-    } catch (error) {
-      if (error instanceof ClientError && error.code === 'unsupported') return undefined
-      throw error
-    }
-  }
+  const describe = (nodeId: number, partition: number) =>
+    describePartition(requests, nodeId, { topic, partition, ...asked })
   return requests.retried(async () =>
     Promise.all((await requests.leaders(topic)).slice(0, partitionsMax).map(describe)),
   )
+}
+
+async function describePartition(
+  requests: AdminRequests,
+  nodeId: number,
+  asked: Omit<Written<typeof queueJobs.request>, 'operations'>,
+) {
+  const what = `jobs of ${asked.topic}-${asked.partition}`
+  if (nodeId < 0) check(LEADER_NOT_AVAILABLE, what)
+  const body = { ...asked, operations: [] }
+  try {
+    return succeeded(await requests.send({ to: { nodeId }, api: queueJobs, body }), what)
+  } catch (error) {
+    if (error instanceof ClientError && error.code === 'unsupported') return undefined
+    throw error
+  }
+}
+
+/** Throws KafkaError unless the topic is a queue, can be made one, or is on Apache Kafka. */
+export async function declareTopic(requests: AdminRequests, topic: string): Promise<void> {
+  await requests.retried(async () => {
+    const leaders = await requests.leaders(topic)
+    // Any leader can respond, so one partition that is offline does not stop the others.
+    const partition = Math.max(
+      0,
+      leaders.findIndex((nodeId) => nodeId >= 0),
+    )
+    await describePartition(requests, leaders[partition]!, { topic, partition })
+  })
 }
 
 /** Throws UserError unless the workers may be in the default group, which has the queue's name. */

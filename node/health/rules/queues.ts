@@ -18,6 +18,8 @@ export function* queueFindings(node: number, facts: QueueFacts): Generator<Guard
     if (holds.some(({ share }) => share > 1)) yield queueFull(topic)
     else if (holds.some(({ share }) => share > 1 / 2)) yield holdFilling(topic)
   }
+  const filling = facts.letterHolds.filter(({ share }) => share > 1 / 2)
+  for (const topic of new Set(filling.map(({ topic }) => topic))) yield letterHoldFilling(topic)
   for (const one of [
     ...facts.failed.map(jobsFailing),
     ...facts.deleted.map(unreadRecordsDeleted),
@@ -61,6 +63,15 @@ function holdFilling(topic: string): Guarded<Finding> {
     evidence:
       'In one of its partitions, unfinished jobs use over half of `queue.retention.hold.bytes`.',
     action: START_WORKERS,
+  }
+}
+
+function letterHoldFilling(topic: string): Guarded<Finding> {
+  return {
+    ...holdFilling(topic),
+    title: `Dead-letter topic ${topic} is filling up with failed jobs`,
+    evidence: 'In one of its partitions, they use over half of `queue.retention.hold.bytes`.',
+    action: 'Replay or discard the failed jobs, with `odradek queue replay` or `discard`.',
   }
 }
 

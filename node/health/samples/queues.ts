@@ -11,6 +11,8 @@ export interface QueueFacts {
   readonly blocked: readonly Required<Place>[]
   /** For each partition, the share of its retention hold that unfinished jobs use. */
   readonly holds: readonly { readonly topic: string; readonly share: number }[]
+  /** The same for the failed jobs in the partitions of dead-letter topics. */
+  readonly letterHolds: QueueFacts['holds']
   readonly failed: readonly RecentCount[]
   readonly deleted: readonly RecentCount[]
 }
@@ -60,9 +62,14 @@ export class QueueSamples {
       if (losses.discarded > discarded) this.#failed.add(place, losses.discarded - discarded, atMs)
       if (losses.deleted > deleted) this.#deleted.add(place, losses.deleted - deleted, atMs)
     })
-    const holds = queues
-      .all()
-      .map(({ replica, holdRatio }) => ({ topic: replica.topic, share: holdRatio }))
-    return { blocked, holds, failed: this.#failed.list(atMs), deleted: this.#deleted.list(atMs) }
+    const sharesOf = (all: readonly { replica: { topic: string }; holdRatio: number }[]) =>
+      all.map(({ replica, holdRatio }) => ({ topic: replica.topic, share: holdRatio }))
+    return {
+      blocked,
+      holds: sharesOf(queues.all()),
+      letterHolds: sharesOf(queues.deadLetterHolds()),
+      failed: this.#failed.list(atMs),
+      deleted: this.#deleted.list(atMs),
+    }
   }
 }

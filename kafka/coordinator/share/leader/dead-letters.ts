@@ -50,7 +50,6 @@ const BATCH_BYTES = 256 * 1024
 
 interface Letter extends NewRecord {
   readonly offset: number
-  readonly originalTimestampMs: number | undefined
 }
 
 export class DeadLetterWriter {
@@ -84,8 +83,6 @@ export class DeadLetterWriter {
       // The original may have fit in its topic only because it was compressed.
       failure = await append(encodeBatch(letters, { compression: 'gzip' }))
     }
-    if (failure?.errorCode === MESSAGE_TOO_LARGE && letters.length === 1 && settings.isQueue)
-      failure = await append(encodeBatch(letters.map(withoutCopy)))
     const endOffset = letters.at(-1)!.offset + 1
     if (
       failure === undefined ||
@@ -144,22 +141,8 @@ export class DeadLetterWriter {
       })),
     ]
     const { key = null, value = null } = original ?? {}
-    return {
-      offset,
-      timestampMs: clock.nowMs(),
-      key,
-      value,
-      headers,
-      originalTimestampMs: original?.timestampMs,
-    }
+    return { offset, timestampMs: clock.nowMs(), key, value, headers }
   }
-}
-
-/** A replay finds such a job in its queue, and recognizes it by its timestamp. */
-function withoutCopy({ timestampMs, headers = [], originalTimestampMs }: Letter): NewRecord {
-  const stamp = { key: `${HEADER_PREFIX}timestamp`, value: Buffer.from(`${originalTimestampMs}`) }
-  const own = headers.filter(({ key }) => key.startsWith(HEADER_PREFIX))
-  return { timestampMs, key: null, value: null, headers: [...own, stamp] }
 }
 
 function bytesOf({ key, value, headers = [] }: NewRecord): number {

@@ -24,8 +24,6 @@ export interface DeliverySettings {
   /** Empty if the group has no dead-letter topic. */
   readonly deadLetterTopic: string
   readonly copiesDeadLetters: boolean
-  /** Whether the group names the topic in `share.topics`. */
-  readonly isQueue: boolean
 }
 
 /** Returns how long a record waits after its `deliveryCount`th delivery has failed. */

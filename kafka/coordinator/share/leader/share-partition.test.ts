@@ -25,7 +25,6 @@ const DEFAULTS: DeliverySettings = {
   rateIntervalMs: 1000,
   deadLetterTopic: '',
   copiesDeadLetters: false,
-  isQueue: false,
 }
 
 /** A share-partition on a log whose records have one character of `keys` each as their key. */

@@ -1,0 +1,247 @@
+/** A queue accepts only jobs that it can keep, and keeps failed jobs until they are settled. */
+import assert from 'node:assert/strict'
+import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../../base/security/acls.ts'
+import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
+import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
+import { createAcls } from '../../../base/wire/messages/30-create-acls.ts'
+import { CANCEL } from '../../../base/wire/messages/1000-queue-jobs.ts'
+import { lookUpRanges } from '../../../libraries/client/admin/offset-lookup.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import { createTopic, writeConfigs } from '../../../libraries/client/admin/setup.ts'
+import { deleteTopic } from '../../../libraries/client/admin/topics.ts'
+import { partitionForKey } from '../../../libraries/client/partitioner.ts'
+import { Reject } from '../../../libraries/queue/job.ts'
+import type { Operated } from '../scenarios/operated-cluster.ts'
+import { configure } from './member.ts'
+import { playQueues, SimQueue } from './sim-queue.ts'
+
+const SHORT = { 'retention.ms': '1000', 'segment.ms': '1000' }
+const ACLS = {
+  settings: {
+    'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'allow.everyone.if.no.acl.found': 'true',
+  },
+}
+const NOT_A_QUEUE = { code: 'conflict', message: /queue\.enable=true/ }
+
+const runFor = (all: Operated, ms: number) => all.cluster.sim.runFor(ms)
+const idle = () => {}
+const fail = () => Promise.reject(new Reject('no'))
+
+/** Once a resource has an ACL, every other operation on it is denied. */
+async function allow(
+  all: Operated,
+  resource: keyof typeof RESOURCES,
+  resourceName: string,
+  ...operations: (keyof typeof OPERATIONS)[]
+): Promise<void> {
+  const creations = operations.map((operation) => ({
+    resourceType: RESOURCES[resource],
+    resourceName,
+    resourcePatternType: PATTERNS.literal,
+    principal: 'User:*',
+    host: '*',
+    operation: OPERATIONS[operation],
+    permissionType: PERMISSIONS.allow,
+  }))
+  await all.withClient((one) => one.request(undefined, createAcls, { creations }))
+}
+
+async function storedIn(all: Operated, q: SimQueue, topic: string): Promise<number> {
+  const ranges = await all.ask(lookUpRanges(remoteRequests(q.client), topic))
+  return ranges.reduce((sum, { earliest, latest }) => sum + latest - earliest, 0)
+}
+
+function scenario(name: string, play: (all: Operated) => Promise<void>, options = {}): void {
+  it(name, () => playQueues(name, play, options)).timeout('2m')
+}
+
+describe('chaos-tests/sim: what a queue keeps', () => {
+  describe('unfinished jobs', jobTests)
+  describe('failed jobs', letterTests)
+})
+
+function jobTests(): void {
+  const unmarked = async (all: Operated) => {
+    const q = new SimQueue(all, 'jobs')
+    await all.ask(createTopic(q.client, 'jobs', 2, SHORT))
+    await allow(all, 'cluster', 'kafka-cluster', 'alter')
+    await allow(all, 'topic', 'jobs', 'read', 'write')
+    await allow(all, 'topic', 'dlq.jobs', 'all')
+    const tick = { value: Buffer.from('tick') }
+    // No order of workers and writers makes the topic a queue.
+    for (const call of [1, 2].flatMap(() => [
+      () => q.work({}, idle),
+      () => q.work({ group: 'other' }, idle),
+      () => all.ask(q.add('job')),
+      () => all.ask(q.add('job', { delay: '1h' })),
+      () => all.ask(q.adder.schedule('tick', { everyMs: 1000 }, tick)),
+    ])) {
+      await assert.rejects(call, NOT_A_QUEUE)
+    }
+    assert.equal(await storedIn(all, q, 'jobs'), 0)
+    await allow(all, 'topic', 'jobs', 'alterConfigs')
+    await configure(all, { 'queue.enable': 'true' }, 'jobs')
+    await all.ask(q.add('job'))
+    await runFor(all, 30_000)
+    const runs: string[] = []
+    await q.work({}, (job) => runs.push(job))
+    await q.drained()
+    assert.deepEqual(runs, ['job'])
+  }
+  scenario('rejects jobs and workers until the topic has queue.enable', unmarked, ACLS)
+
+  scenario('sets queue.enable for a client that may, unless it is false', async (all) => {
+    const [added, worked, off] = ['a', 'w', 'off'].map((name) => new SimQueue(all, name))
+    for (const q of [added!, worked!, off!]) await all.ask(createTopic(q.client, q.name, 1, SHORT))
+    await configure(all, { 'queue.enable': 'false' }, 'off')
+    await assert.rejects(all.ask(off!.add('job')), NOT_A_QUEUE)
+    await assert.rejects(off!.work({}, idle), NOT_A_QUEUE)
+    await all.ask(added!.add('job'))
+    await (await worked!.work({}, idle)).close()
+    await assert.rejects(configure(all, { 'queue.enable': null }, 'w'))
+    await runFor(all, 30_000)
+    assert.equal((await added!.counts()).waiting, 1)
+  })
+
+  scenario('stops adding jobs after the topic has ceased to be a queue', async (all) => {
+    const q = await SimQueue.open(all)
+    await all.ask(q.add('job'))
+    await configure(all, { 'queue.enable': 'false', 'queue.retention.hold.bytes': '0' }, 'jobs')
+    await runFor(all, 60_000)
+    await all.ask(q.add('notices'))
+    await runFor(all, 100)
+    await assert.rejects(all.ask(q.add('job')), NOT_A_QUEUE)
+  })
+
+  const undeclared = async (all: Operated) => {
+    const q = await SimQueue.open(all)
+    for (const group of ['jobs', 'workers']) {
+      await (await q.work({ group }, idle)).close()
+      await all.ask(writeConfigs(q.client, { group }, { 'share.topics': '' }))
+      await allow(all, 'group', group, 'read', 'describeConfigs')
+    }
+    await q.work({}, idle)
+    await assert.rejects(q.work({ group: 'workers' }, idle), /share\.topics.*AlterConfigs/)
+    await allow(all, 'group', 'workers', 'alterConfigs')
+    await q.work({ group: 'workers' }, idle)
+  }
+  scenario('rejects a worker for whose group retention would not wait', undeclared, ACLS)
+
+  const offline = async (all: Operated) => {
+    const q = new SimQueue(all, 'jobs')
+    const assignments = [3, 2].map((id, partitionIndex) => ({ partitionIndex, brokerIds: [id] }))
+    const configs = [{ name: 'queue.enable', value: 'true' }]
+    const topics = [
+      { name: 'jobs', numPartitions: -1, replicationFactor: -1, assignments, configs },
+    ]
+    const body = { topics, timeoutMs: 5000, validateOnly: false }
+    await all.ask(q.client.request(undefined, createTopics, body))
+    all.kill(3)
+    await runFor(all, 15_000)
+    const key = [...'abcd'].find((one) => partitionForKey(Buffer.from(one), 2) === 1)!
+    assert.equal((await all.ask(q.add('job', { key }))).partition, 1)
+  }
+  scenario('adds a job while another partition is offline', offline, { nodes: 3 })
+
+  scenario('keeps the order and the deadlines of the calls that wait at first', async (all) => {
+    const q = await SimQueue.open(all)
+    all.kill(1)
+    const early = assert.rejects(q.add('early'))
+    await runFor(all, 50_000)
+    const calls = Promise.all([
+      q.add('delayed', { id: 'a', delay: '1h' }),
+      q.adder.remove(CANCEL, 'a'),
+      ...['1', '2'].map((job) => q.add(job, { key: 'k' })),
+    ])
+    await runFor(all, 15_000)
+    await all.start(1)
+    await all.ask(early)
+    assert.equal((await all.ask(calls))[1], true)
+    assert.deepEqual(await all.read('jobs'), ['1', '2'])
+  })
+}
+
+function letterTests(): void {
+  const denied = async (all: Operated) => {
+    const q = await SimQueue.open(all)
+    await allow(all, 'topic', 'dlq.jobs', 'describe')
+    const rejection = { code: 'unauthorized', message: /dlq\.jobs.*deadLetter: false/ }
+    await assert.rejects(q.work({}, fail), rejection)
+    await (await q.work({ deadLetter: false }, idle)).close()
+    await allow(all, 'topic', 'dlq.jobs', 'create', 'read', 'write', 'describeConfigs')
+    await q.work({}, fail)
+    await all.ask(q.add('job'))
+    await q.drained()
+    assert.equal((await q.counts()).failed, 1)
+  }
+  scenario('rejects a worker that may not write dead letters', denied, ACLS)
+
+  for (const seed of seeds(shortOrLong(2, 8), 1)) {
+    const play = async (all: Operated) => {
+      const random = new SimRandom(seed)
+      const queues = [await SimQueue.open(all, 'a'), await SimQueue.open(all, 'b')]
+      const failed = [0, 0]
+      let isFixed = false
+      const handler = (job: string) => (isFixed && job === 'old' ? undefined : fail())
+      for (const q of queues) await q.work({ deadLetter: 'dlq.all' }, handler)
+      await configure(all, SHORT, 'dlq.all')
+      for (let step = 0; step < 10; step++) {
+        const at = random.below(2)
+        const q = queues[at]!
+        const action = step < 3 ? 'add' : random.pick(['add', 'discard', 'replay', 'failover'])
+        isFixed = action === 'replay'
+        if (action === 'add') {
+          await all.ask(Promise.all([q.add('old'), q.add('old')]))
+          failed[at]! += 2
+        } else if (action === 'failover') {
+          const id = all.image!.topics.get('dlq.all')!.partitions[0]!.leader
+          all.kill(id)
+          await runFor(all, 5000)
+          await all.start(id)
+        } else if (action === 'discard') {
+          failed[at]! -= await all.ask(q.inspect().discard({ limit: 1 }))
+        } else failed[at]! -= (await all.ask(q.inspect().replay({ limit: 1 }))).replayed
+        await runFor(all, 15_000)
+        const counts = [await queues[0]!.counts(), await queues[1]!.counts()]
+        assert.deepEqual(
+          counts.map((one) => one.failed),
+          failed,
+        )
+      }
+      for (const q of queues) await all.ask(q.inspect().discard({}))
+      await runFor(all, 15_000)
+      assert.equal(await storedIn(all, queues[0]!, 'dlq.all'), 0)
+    }
+    scenario(`keeps them until they are replayed or discarded, seed ${seed}`, play, { nodes: 3 })
+  }
+
+  scenario('frees the dead letters of a deleted queue', async (all) => {
+    const q = await SimQueue.open(all)
+    const worker = await q.work({}, fail)
+    await configure(all, SHORT, 'dlq.jobs')
+    await all.ask(q.add('job'))
+    await runFor(all, 15_000)
+    await worker.close()
+    assert.equal(await storedIn(all, q, 'dlq.jobs'), 1)
+    await all.ask(deleteTopic(remoteRequests(q.client), 'jobs'))
+    await runFor(all, 15_000)
+    assert.equal(await storedIn(all, q, 'dlq.jobs'), 0)
+  })
+
+  scenario('keeps a failed job in its queue while the dead-letter topic is full', async (all) => {
+    const q = await SimQueue.open(all)
+    await q.work({}, fail)
+    await configure(all, { ...SHORT, 'queue.retention.hold.bytes': '1000' }, 'dlq.jobs')
+    for (const job of ['x'.repeat(2000), 'blocked']) {
+      await all.ask(q.add(job))
+      await runFor(all, 15_000)
+    }
+    await all.says(1, /share.dead_letter_failed/)
+    assert.match(q.lines.join(), /odradek queue discard jobs --group jobs --dead-letter dlq\.jobs/)
+    assert.equal(await all.ask(q.inspect().discard({})), 1)
+    await q.drained()
+    assert.equal((await q.counts()).failed, 1)
+  })
+}

@@ -1,0 +1,98 @@
+/** Upgrades and rolls back a cluster whose queues the previous release keeps without a setting. */
+import assert from 'node:assert/strict'
+import { until } from '../../base/testing/until.ts'
+import { ADD } from '../../base/wire/messages/1000-queue-jobs.ts'
+import { BLANK, performAll } from '../../libraries/client/admin/job-operations.ts'
+import { remoteRequests } from '../../libraries/client/admin/requests.ts'
+import { connect, string, topic } from '../../libraries/client/client.ts'
+import { queue, Reject } from '../../libraries/queue/queue.ts'
+import { certifiedLinks } from '../../proto/testing/certificates.ts'
+import { runCommand } from '../../tools/rig/command.ts'
+import { RELEASES } from '../../tools/rig/releases.ts'
+import { ServerGroup, waitUntilInSync } from '../../tools/rig/server-group.ts'
+import { orSkip, prepareRelease } from '../../tools/rig/toolchains.ts'
+import { QUICK_SETTINGS } from '../queue/queue-fixture.ts'
+import { clientOf } from './node.ts'
+import { quiet } from './services.ts'
+
+const RELEASE = RELEASES.find(({ name }) => name === '0.7.0')!
+const SHORT = { 'retention.ms': 500, 'segment.ms': 500 }
+const WAIT = { timeoutMs: 90_000 }
+const properties = {
+  ...QUICK_SETTINGS,
+  'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+  'allow.everyone.if.no.acl.found': 'true',
+  'super.users': 'User:admin',
+  'log.retention.check.interval.ms': '200',
+}
+const texts = (name: string) => topic(name, { value: string })
+
+describe('chaos-tests/upgrade: queues', () => {
+  it(`keeps the jobs, delays and dead letters of ${RELEASE.name}`, async function () {
+    this.timeout('10m')
+    const program = await orSkip(this, prepareRelease(RELEASE.commit))
+    const linksOf = certifiedLinks()
+    const propertiesOf = (at: number) => linksOf(at + 1)
+    const options = { peer: 'odradek', count: 3, program, properties, propertiesOf } as const
+    const group = await ServerGroup.start(options)
+    await using _group = { [Symbol.asyncDispose]: () => group.remove() }
+    const cluster = clientOf(group.nodes[0]!.ports.kafka)
+    await using _cluster = { [Symbol.asyncDispose]: () => cluster.close() }
+    await using client = await connect({ brokers: group.bootstrap, ...quiet })
+    const { admin } = client
+    await admin.createTopics(['claimed', 'timed', 'clock'], { partitions: 1, configs: SHORT })
+    for (const acl of [
+      'read write --topic claimed',
+      'write --topic timed',
+      'alter describe --cluster',
+    ]) {
+      const words = `acl allow ${acl} --everybody -b ${group.bootstrap}`.split(' ')
+      const { code, output } = await runCommand(words)
+      assert.equal(code, 0, output)
+    }
+    const [claimed, timed] = [queue('claimed', string, client), queue('timed', string, client)]
+    const worker = await claimed.work({}, () => Promise.reject(new Reject('no')))
+    await client.send(texts('claimed'), { value: 'failed' })
+    await claimed.drained()
+    await worker.close()
+    await client.send(texts('claimed'), { value: 'waiting' })
+    const operation = { ...BLANK, kind: ADD, id: 'a', delayMs: 3_600_000, value: Buffer.of(1) }
+    await performAll(remoteRequests(cluster), 'timed', [{ operation, mayExist: false }])
+
+    const startOf = async (name: string) => (await admin.listOffsets(name))[0]!.earliest
+    const expectKept = async (failed: number) => {
+      for (let round = 0; round < 2; round++) {
+        const { offset } = await client.send(texts('clock'), { value: 'tick' })
+        await until('retention has run', async () => (await startOf('clock')) > offset, WAIT)
+      }
+      assert.deepEqual(await claimed.counts(), { waiting: 1, delayed: 0, running: 0, failed })
+      assert.equal((await timed.counts()).delayed, 1)
+    }
+    const roll = async (next: string | undefined, failed: number) => {
+      for (const node of group.nodes) {
+        await node.stop()
+        node.options.program = next
+        await node.start()
+        await waitUntilInSync(cluster, null, WAIT.timeoutMs)
+        await expectKept(failed)
+      }
+    }
+    const letters = { topic: 'dlq.claimed' }
+    await roll(undefined, 1)
+    await admin.alterConfigs(letters, SHORT)
+    await expectKept(1)
+    await assert.rejects(timed.add('new'), /queue\.enable=true/)
+    await admin.alterConfigs(letters, { 'retention.ms': -1 })
+    await roll(program, 1)
+    await roll(undefined, 1)
+
+    await admin.alterConfigs(letters, SHORT)
+    await claimed.add('new')
+    assert.equal((await claimed.replay({ allowUnverified: true })).replayed, 1)
+    const runs: string[] = []
+    await claimed.work({}, (job) => runs.push(job))
+    await claimed.drained()
+    assert.deepEqual(runs, ['waiting', 'new', 'failed'])
+    await until('the letter is deleted', async () => (await startOf(letters.topic)) === 1, WAIT)
+  })
+})
