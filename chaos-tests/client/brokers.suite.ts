@@ -12,6 +12,7 @@ import { bytes, topic } from '../../libraries/client/client.ts'
 import { type Peer, type ServerProcess, startServer } from '../../tools/rig/processes.ts'
 import { prepareKafkaLibs, Unavailable } from '../../tools/rig/toolchains.ts'
 import { attemptTests } from './testing/attempts.ts'
+import { completenessTests } from './testing/completeness.ts'
 import { groupTests, handlerTests } from './testing/consuming.ts'
 import { eventually, fixture, range } from './testing/fixture.ts'
 import { failureTests, positionTests, programTests } from './testing/guarantees.ts'
@@ -65,6 +66,7 @@ for (const peer of ['odradek', 'kafka'] satisfies Peer[]) {
     describe('classic groups', () => groupTests(brokers, 'classic'))
     describe('transactions', () => transactionTests(brokers))
     describe('positions', () => positionTests(brokers))
+    describe('completeness', () => completenessTests(brokers))
     describe('failures', () => failureTests(brokers))
     describe('attempts', () => attemptTests(brokers))
     describe('programs', () => programTests(brokers))

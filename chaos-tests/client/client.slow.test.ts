@@ -7,6 +7,7 @@ import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { accessOf, clusterOf } from '../../libraries/client/options/access.ts'
 import { queue } from '../../libraries/queue/queue.ts'
 import { startCluster, type TestCluster } from '../../testing/cluster.ts'
+import { completenessTests } from './testing/completeness.ts'
 import { eventually, fixture, range, sorted } from './testing/fixture.ts'
 import { positionTests, programTests } from './testing/guarantees.ts'
 import { lostResponseTests } from './testing/lost-responses.ts'
@@ -25,6 +26,7 @@ describe('odradek/client', () => {
   describe('sending', () => sendTests(brokers))
   describe('transactions', () => transactionTests(brokers))
   describe('positions', () => positionTests(brokers))
+  describe('completeness', () => completenessTests(brokers))
   describe('programs', () => programTests(brokers))
   describe('admin', () => adminTests(brokers))
   describe('migration', () => migrationTests(brokers))
@@ -54,6 +56,18 @@ describe('odradek/client', () => {
       assert.deepEqual(await placesOf(f), await placesOf(other))
     })
   }
+
+  it('keeps the 64-bit integers of a job, and adds no job that JSON would change', async () => {
+    await using f = await fixture(brokers())
+    const jobs = queue(f.another().name, json<unknown>(), f.client)
+    const job = { id: 2n ** 63n - 1n, size: 2 ** 60 }
+    const seen: unknown[] = []
+    await jobs.work({}, (one) => void seen.push(one))
+    await assert.rejects(async () => jobs.add({ tags: new Set(['a']) }), /the Set in tags/)
+    await jobs.add(job)
+    await eventually('it has run', () => seen.length > 0)
+    assert.deepEqual(seen, [job])
+  })
 
   it('rejects options for an admin method that takes none', async () => {
     await using f = await fixture(brokers())

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { delay } from '../../base/clock.ts'
+import { realClock } from '../../base/real/clock.ts'
 import { until } from '../../base/testing/until.ts'
 import { bytes, connect, topic } from '../../libraries/client/client.ts'
 import type { Codec } from '../../libraries/client/topics/codec.ts'
@@ -8,6 +10,23 @@ import { avro, schemaRegistry } from '../../libraries/schemas/schemas.ts'
 import { startCluster } from '../../testing/start-cluster.ts'
 
 describe('odradek/schemas', () => {
+  it('creates a codec once the registry has a leader, or fails after connectTimeout', async () => {
+    await using cluster = await startCluster({ schemaRegistry: true })
+    const [first, ...others] = cluster.nodes
+    const url = first!.schemaRegistryUrl
+    const options = { subject: 's-value', schema: '"int"', register: true }
+    for (const node of cluster.nodes) await node.kill()
+    const impatient = schemaRegistry({ url, connectTimeout: 300 })
+    await assert.rejects(avro(impatient, options), { name: 'RegistryError', status: 503 })
+    const created = avro<number>(schemaRegistry({ url }), options)
+    const restarted = first!.start()
+    // The node must be without a leader for several attempts.
+    await delay(realClock, 3000)
+    await Promise.all([restarted, ...others.map((node) => node.start())])
+    const codec = await created
+    assert.equal(codec.decode(Buffer.from(codec.encode(7))), 7)
+  })
+
   it('pauses during an outage of the registry, and dead-letters only bad records', async () => {
     const cluster = await startCluster({ nodes: 1 })
     const other = await startCluster({ nodes: 1, schemaRegistry: true })

@@ -4,6 +4,7 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { PROGRAM } from '../../base/testing/program.ts'
 import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
+import { connect } from '../../libraries/client/client.ts'
 import { deadLettersOf } from '../../libraries/client/dead-letters.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { startCluster, type TestCluster } from '../../testing/cluster.ts'
@@ -66,6 +67,14 @@ describe('cli/commands/queue', () => {
     await addFailed('mails', JOBS, { expired: 1, forged: 1 })
     await run('queue replay mails')
     assert.deepEqual(await listed(nodes), ['forged'])
+  })
+
+  it('replays to a queue that another group reads only with --all-groups', async () => {
+    await addFailed('shared', JOBS)
+    await using client = await connect({ brokers: nodes.bootstrap, handleSignals: false })
+    await client.admin.resetOffsets('ledger', { topic: 'shared', to: 'latest' })
+    await assert.rejects(run('queue replay shared'), { code: 1, stderr: /ledger.*--all-groups/s })
+    assert.match((await run('queue replay shared --all-groups')).stderr, /replayed 3 /)
   })
 
   it('replays only verified letters under ACLs, unless it is told otherwise', async () => {

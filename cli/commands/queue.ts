@@ -31,6 +31,7 @@ interface QueueOptions extends SharedOptions {
   readonly deadLetter?: string
   readonly limit?: string
   readonly allowUnverified?: boolean
+  readonly allGroups?: boolean
 }
 
 const CELL_LENGTH_MAX = 60
@@ -66,6 +67,7 @@ export function addQueueCommands(program: Command): void {
       '--allow-unverified',
       'Also replay dead letters that cannot be verified, and may be forged',
     )
+    .option('--all-groups', 'Replay although other groups read the queue, and get the jobs again')
     .action(run(replay))
   forOne('discard', 'Remove the dead letters from the list without replaying them')
     .option('-n, --limit <count>', 'Discard at most this many (default: all)')
@@ -200,6 +202,8 @@ async function replay(cluster: Cluster, queue: string, options: QueueOptions): P
   const count = await letters.replay({
     limit,
     allowsUnverified: options.allowUnverified === true,
+    allGroups: options.allGroups === true,
+    howToAllow: 'pass --all-groups',
     onDoubt({ kind, job, doubt }, { origin }) {
       if (kind === 'held') held++
       const action = job === undefined ? 'skipping' : 'warning: replaying unverified'

@@ -580,6 +580,7 @@ const GROUP_ROUTES = {
       topic: topicName,
       jobs: list(object({ partition: partitionIndex, offset: int64() }), undefined, 100),
       allowUnverified: optional(bool('Also replay letters that cannot be verified.')),
+      allGroups: optional(bool('Replay although other groups read the topic.')),
       dryRun,
     }),
     response: Replay,

@@ -9,6 +9,10 @@ import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-co
 import { shareGroupHeartbeat } from '../../kafka/api/76-share-group-heartbeat.ts'
 import { shareFetch } from '../../kafka/api/78-share-fetch.ts'
 import { DeadLetters } from '../../libraries/client/admin/dead-letters.ts'
+import { deleteGroup } from '../../libraries/client/admin/groups.ts'
+import { applyWholeReset } from '../../libraries/client/admin/offsets.ts'
+import { ReplayAudience } from '../../libraries/client/admin/replay-audience.ts'
+import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import type { ApiClient } from '../testing/api-client.ts'
@@ -189,10 +193,36 @@ describe('http/records/queues: dead letters under ACLs', () => {
       const kinds: string[] = []
       const count = await letters.replay({
         allowsUnverified: false,
+        allGroups: false,
+        howToAllow: '',
         onDoubt: ({ kind }) => kinds.push(kind),
       })
       assert.deepEqual([count, kinds], [expected, ['rejected', 'held', 'rejected']])
     }
+  })
+
+  it('replays nothing while another group reads the queue, unless it may reach all', async () => {
+    const requests = remoteRequests(admin)
+    const step = { topic: 'jobs', partition: 0, current: null, next: 2, start: 2, end: 2 }
+    await applyWholeReset(requests, { name: 'ledger', isShare: false }, [step])
+    const request = { topic: 'dlq.jobs', jobs: [{ partition: 0, offset: '8' }], dryRun: true }
+    const [refused] = (await api.call('replayJobs', request)).jobs
+    assert.deepEqual([refused!.needsAllGroups, refused!.target], [true, null])
+    assert.match(refused!.error!, /ledger.*deadLetters\(\)/)
+    const [allowed] = (await api.call('replayJobs', { ...request, allGroups: true })).jobs
+    assert.deepEqual([allowed!.needsAllGroups, allowed!.isUnverified], [undefined, true])
+    await deleteGroup(requests, 'ledger')
+  })
+
+  it('does not take the groups that a user may see for all', async () => {
+    const options = { deadLetterTopic: 'dlq.jobs', allGroups: false, howToAllow: '' }
+    const check = (client: Cluster) =>
+      new ReplayAudience(remoteRequests(client), options).expectAllowed({
+        topic: 'jobs',
+        group: 'workers',
+      })
+    await check(admin)
+    await assert.rejects(check(eve), { code: 'unauthorized' })
   })
 
   it('discards the failed jobs', async () => {

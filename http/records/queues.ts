@@ -9,6 +9,7 @@ import {
   ReplayPlanner,
   type ReplayWriter,
 } from '../../libraries/client/admin/replay.ts'
+import { OtherGroupsError, ReplayAudience } from '../../libraries/client/admin/replay-audience.ts'
 import { originOf } from '../../libraries/client/dead-letters.ts'
 import type { ReplayProgress } from '../../libraries/client/share/replay-progress.ts'
 import type { FailedJob, Replay } from '../api/groups.ts'
@@ -35,7 +36,7 @@ import type { RecordReader } from './record-reader.ts'
 
 const HEADER_PREFIX = '__dlq.errors.'
 
-type Outcome = Pick<Replay['jobs'][number], 'target' | 'isSkipped' | 'error' | 'isUnverified'>
+type Outcome = Omit<Replay['jobs'][number], 'partition' | 'offset'>
 
 export function queueHandlers(reader: RecordReader): Handlers {
   return {
@@ -57,10 +58,19 @@ export function queueHandlers(reader: RecordReader): Handlers {
         (a, b) => a.partition - b.partition || Number(a.offset) - Number(b.offset),
       )
       const origins = new OriginChecks(context, topic)
+      const audience = new ReplayAudience(adminRequests(context.cluster), {
+        deadLetterTopic: topic,
+        allGroups: options.allGroups === true,
+        howToAllow: 'replay for all groups (allGroups)',
+      })
       const outcomes = new Map<object, Outcome>()
       // One at a time, so that jobs with the same key keep their order.
       for (const job of inLogOrder) {
-        const found = await settled(replay(reader, origins, { topic, ...job }, context, options))
+        const found = await settled(
+          replay(reader, { origins, audience }, { topic, ...job }, context, options).catch(
+            refusalOf,
+          ),
+        )
         const isFailed = found instanceof HttpError
         outcomes.set(
           job,
@@ -76,7 +86,8 @@ export function queueHandlers(reader: RecordReader): Handlers {
         isApplied: !options.dryRun && replayed > 0,
         summary:
           `Produce ${replayed} of ${counted(results.length, 'job')} from ${topic} to ` +
-          `${targets.join(', ') || 'their topics'} again, for every group that reads there.` +
+          `${targets.join(', ') || 'their topics'} again` +
+          (options.allGroups === true ? ', for every group that reads there.' : '.') +
           (unverified === 0 ? '' : ` ${counted(unverified, 'job')} cannot be verified.`) +
           (skipped === 0 ? '' : ` Skip ${counted(skipped, 'job')} already replayed or queued.`),
         command: '',
@@ -166,7 +177,7 @@ function withReplays(
 
 async function replay(
   reader: RecordReader,
-  origins: OriginChecks,
+  { origins, audience }: { readonly origins: OriginChecks; readonly audience: ReplayAudience },
   address: { readonly topic: string; readonly partition: number; readonly offset: string },
   context: ApiContext,
   { dryRun = false, allowUnverified = false }: Omit<RequestOf<'replayJobs'>, 'topic' | 'jobs'>,
@@ -192,7 +203,12 @@ async function replay(
       throw found
     },
   }
-  const planner = new ReplayPlanner(adminRequests(context.cluster), queue, allowUnverified)
+  const planner = new ReplayPlanner(
+    adminRequests(context.cluster),
+    queue,
+    audience,
+    allowUnverified,
+  )
   const { kind, job, doubt } = await planner.plan({ record: letter, origin })
   const isUnverified = kind === 'held' || kind === 'unverified'
   if (job === undefined) {
@@ -224,6 +240,12 @@ async function replay(
       ? `The job was produced, but is not marked as replayed: ${failure.message}`
       : null
   return { target, isSkipped: false, isUnverified, error }
+}
+
+function refusalOf(error: unknown): Outcome {
+  if (!(error instanceof OtherGroupsError)) throw error
+  const text = error.message[0]!.toUpperCase() + error.message.slice(1)
+  return { target: null, isSkipped: false, needsAllGroups: true, error: text }
 }
 
 /** Throws if the progress could not be stored, which must be known before a job is produced. */

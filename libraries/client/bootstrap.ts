@@ -39,7 +39,7 @@ export async function awaitBrokers(
   }
 }
 
-function isDown(error: unknown): boolean {
+export function isDown(error: unknown): boolean {
   if (!isError(error)) return false
   const { code, errors } = error as { code?: unknown; errors?: unknown }
   // Node reports a host name with several addresses as an AggregateError.

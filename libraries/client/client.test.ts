@@ -208,12 +208,16 @@ function failureTests(): void {
     assert.deepEqual([broker.values('dlq'), broker.committed], [['1'], 3])
   })
 
-  it('aborts an attempt at its timeout, and waits closeTimeout before the retry', async () => {
+  it('aborts an attempt at its timeout, and waits for its end before the retry', async () => {
     const signals: AbortSignal[] = []
+    let fail = () => {}
+    const ended = new Promise((_, reject) => {
+      fail = reject
+    })
     append('a')
     await consume(
       { attempts: 2, timeout: '1s', closeTimeout: '2s' },
-      (_, { signal }) => signals.push(signal) === 1 && never(),
+      (_, { signal }) => signals.push(signal) === 1 && ended,
     )
     await run(900)
     assert.equal(signals[0]!.aborted, false)
@@ -222,8 +226,19 @@ function failureTests(): void {
       signals.map(({ reason }) => reason?.name),
       ['TimeoutError'],
     )
+    fail()
     await run(300)
     assert.equal(signals.length, 2)
+  })
+
+  it('outlasts an outage that holds up a send for longer than both timeouts', async () => {
+    append('a')
+    broker.produceError = NOT_ENOUGH_REPLICAS
+    await consume({ timeout: 200, closeTimeout: 100 }, () => client.send(output, { value: 'x' }))
+    await run(20_000)
+    broker.produceError = 0
+    await run(40_000)
+    assert.equal(broker.committed, 1)
   })
 
   it('uses no attempt for a send that fails in an outage', async () => {

@@ -126,6 +126,8 @@ export interface ConsumeOptions {
   readonly commitEvery?: Duration | undefined
   /** Default: 'read_committed'. */
   readonly isolation?: Isolation | undefined
+  /** Continues after records that were deleted unread, instead of stopping. Default: false. */
+  readonly skipGaps?: boolean | undefined
   /** Default: 'consumer' (KIP-848) if the broker and the group support it, otherwise 'classic'. */
   readonly protocol?: 'consumer' | 'classic' | undefined
   /** Selects the classic protocol. Under KIP-848, the broker sets the timeout. Default: 45 s. */
@@ -177,12 +179,14 @@ export interface Consumer {
 export interface ReadOptions {
   /** Default: 'earliest'. */
   readonly from?: Position | Offset | undefined
-  /** Ends before this position, waiting for an offset that does not exist yet. Default: never. */
+  /** Ends before this position, waiting for offsets and open transactions. Default: never. */
   readonly until?: Position | Offset | undefined
   /** Default: all. */
   readonly partitions?: readonly number[] | undefined
   /** Default: 'read_committed'. */
   readonly isolation?: Isolation | undefined
+  /** Continues after records that were deleted unread, instead of throwing. Default: false. */
+  readonly skipGaps?: boolean | undefined
   /** Ends the iteration with the signal's reason. */
   readonly signal?: AbortSignal | undefined
 }

@@ -8,8 +8,10 @@
 import { UserError } from '../../base/errors.ts'
 import { checkOptionNames } from '../../base/option-names.ts'
 import { httpsOptionsOf, readConfigFile } from '../client/options/config-file.ts'
-import { text } from '../client/options/values.ts'
+import type { Duration } from '../client/options/duration.ts'
+import { text, wholeMs } from '../client/options/values.ts'
 import type { Codec } from '../client/topics/codec.ts'
+import { whenAvailable } from './availability.ts'
 import { Catalog } from './catalog.ts'
 import type { NamedSchema, ProtobufOptions } from './codec-options.ts'
 import { anyOfCodecs, codecOf, type Member } from './codecs.ts'
@@ -35,6 +37,8 @@ export interface RegistryOptions {
    * `ca`, `token` or the URL has others. Its credentials need an `https://` or a local URL.
    */
   readonly configFile?: string | undefined
+  /** How long a new codec waits for a registry that is down or has no leader. Default: 30 s. */
+  readonly connectTimeout?: Duration | undefined
 }
 
 export interface SchemaRegistry {
@@ -54,7 +58,7 @@ const CODEC_OPTIONS = {
 } as const
 const PROTOBUF_OPTIONS = { ...CODEC_OPTIONS, message: true, mapEntries: true } as const
 
-const catalogs = new WeakMap<SchemaRegistry, Catalog>()
+const catalogs = new WeakMap<SchemaRegistry, { catalog: Catalog; waitMs: number }>()
 const members = new WeakMap<object, Member>()
 
 /** Declares a registry. It sends no request until a codec needs one. */
@@ -64,6 +68,7 @@ export function schemaRegistry(options: RegistryOptions): SchemaRegistry {
     token: true,
     ca: true,
     configFile: true,
+    connectTimeout: true,
   })
   const { url, token, ca, configFile } = options
   const urls = [url ?? []].flat().flatMap((one) => one.split(','))
@@ -75,13 +80,14 @@ export function schemaRegistry(options: RegistryOptions): SchemaRegistry {
     timeoutMs: TIMEOUT_MS,
   })
   const registry = { kind: 'schema registry' } as const
-  catalogs.set(registry, new Catalog(new RestClient(transport)))
+  const waitMs = wholeMs('connectTimeout', options.connectTimeout ?? '30s')
+  catalogs.set(registry, { catalog: new Catalog(new RestClient(transport)), waitMs })
   return registry
 }
 
 /**
- * Creates a codec. Rejects with RegistryError if the registry is down or rejects the schema. Only
- * `protobuf` accepts the options `message` and `mapEntries`.
+ * Creates a codec. Rejects with RegistryError if the registry stays down or rejects the schema.
+ * Only `protobuf` accepts the options `message` and `mapEntries`.
  */
 export type CodecFactory = <T>(
   registry: SchemaRegistry,
@@ -126,14 +132,14 @@ async function create<T>(
     options,
     format === 'PROTOBUF' ? PROTOBUF_OPTIONS : CODEC_OPTIONS,
   )
-  const catalog = catalogs.get(registry)
+  const known = catalogs.get(registry)
   const { mapEntries } = options
   if (mapEntries !== undefined && !MAP_ENTRIES.includes(mapEntries)) {
     throw new UserError(`mapEntries must be "counted" or "skipped", not ${shown(mapEntries)}`)
   }
-  if (catalog === undefined)
+  if (known === undefined)
     throw new UserError('a schema codec needs the result of schemaRegistry()')
-  const member = await codecOf(format, catalog, options)
+  const member = await whenAvailable(known.waitMs, () => codecOf(format, known.catalog, options))
   members.set(member.codec, member)
   return member.codec as Codec<T>
 }

@@ -43,6 +43,7 @@ interface ConsumeOptions extends SharedOptions, RegistryOptions, TimeOptions {
   readonly keys?: boolean
   readonly rack?: string
   readonly raw?: boolean
+  readonly skipGaps?: boolean
   readonly base64?: boolean
   readonly nullMarker?: string
   readonly isolationLevel: string
@@ -86,6 +87,7 @@ export function addConsumeCommand(program: Command): void {
         .choices(['read_uncommitted', 'read_committed'])
         .default('read_committed'),
     )
+    .option('--skip-gaps', 'Continue after records that were deleted before they were read')
     .option('--base64', 'Print keys and values in base64')
     .option('--null-marker <text>', 'Print this text for a null key or value (default: nothing)')
     .addOption(
@@ -159,6 +161,8 @@ async function subscriptionOf(
     from: offset === undefined ? start : await placeAt(cluster, topic, partitions![0]!, offset),
     until: options.exit === true ? 'latest' : undefined,
     isolation: options.isolationLevel === 'read_committed' ? 'committed' : 'uncommitted',
+    skipGaps: options.skipGaps === true,
+    gapRemedy: 'pass --skip-gaps',
     rack: options.rack,
     group: group === undefined ? undefined : groupPlanOf(cluster, group, topic),
     drainTimeoutMs: DRAIN_MS,

@@ -209,6 +209,8 @@ async function replayAll(topic: string, group: string, onStatus: (text: string) 
       .slice(at, at + REPLAY_JOBS_MAX)
       .map(({ record: { partition, offset } }) => ({ partition, offset }))
     const result = await call('replayJobs', { topic, jobs })
+    const refused = result.jobs.find(({ needsAllGroups }) => needsAllGroups)
+    if (refused) return onStatus(`Replayed ${plural(replayed, 'job')}. ${refused.error}.`)
     replayed += result.jobs.filter(({ target }) => target !== null).length
     onStatus(`Replayed ${replayed} of ${plural(found.length, 'job')}…`)
   }
@@ -242,8 +244,13 @@ function ReplayAll({ topic, group }: { topic: string; group: string }) {
 function ReplayDialog({ topic, jobs }: { topic: string; jobs: readonly FailedJob[] }) {
   const positions = jobs.map(({ record: { partition, offset } }) => ({ partition, offset }))
   const unverified = useSignal<'Skip' | 'Replay'>('Skip')
+  const reach = useSignal<'Own group' | 'All groups'>('Own group')
+  const allGroups = reach.value === 'All groups'
   const details = (result: Replay) => (
     <>
+      {(allGroups || result.jobs.some(({ needsAllGroups }) => needsAllGroups)) && (
+        <Choice label="Deliver the jobs to" value={reach} options={['Own group', 'All groups']} />
+      )}
       {canProceed(result) && <Text value={failuresOf(result) ?? ''} />}
       {result.jobs.some(({ isUnverified }) => isUnverified) && (
         <Choice
@@ -259,13 +266,18 @@ function ReplayDialog({ topic, jobs }: { topic: string; jobs: readonly FailedJob
       title={`Replay ${plural(jobs.length, 'job')}`}
       verb="Replay"
       route="replayJobs"
-      request={{ topic, jobs: positions, allowUnverified: unverified.value === 'Replay' }}
+      request={{
+        topic,
+        jobs: positions,
+        allGroups,
+        allowUnverified: unverified.value === 'Replay',
+      }}
       details={details}
       problemOf={(result) => (canProceed(result) ? undefined : failuresOf(result))}
     >
       <p>
-        Each job is produced to its original topic again, so every group that reads that topic
-        receives it. It stays in the dead-letter topic, and is marked as replayed.
+        Each job is produced to its original topic again. It stays in the dead-letter topic, and is
+        marked as replayed.
         {jobs.length === REPLAY_JOBS_MAX && ' Repeat this for any later jobs.'}
       </p>
     </ChangeDialog>

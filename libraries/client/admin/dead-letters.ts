@@ -23,6 +23,7 @@ import {
   ReplayPlanner,
   type Revived,
 } from './replay.ts'
+import { type AudienceOptions, ReplayAudience } from './replay-audience.ts'
 import { remoteRequests } from './requests.ts'
 import { topicExists } from './setup.ts'
 import type { ReplayOptions } from './types.ts'
@@ -38,7 +39,7 @@ interface Page {
   readonly nextOffset: number
 }
 
-interface Replay {
+interface Replay extends Omit<AudienceOptions, 'deadLetterTopic'> {
   readonly limit?: number | undefined
   readonly allowsUnverified: boolean
   /** Called for each letter that is not verified, or whose job the queue has ignored. */
@@ -138,11 +139,12 @@ export class DeadLetters {
   }
 
   /** Returns the number of jobs that were added again. Held and rejected letters stay listed. */
-  async replay({ limit, allowsUnverified, onDoubt }: Replay): Promise<number> {
+  async replay({ limit, allowsUnverified, onDoubt, ...reach }: Replay): Promise<number> {
     const name = this.#source.queue
     const queue = await queueAccess(this.#cluster, name)
     const requests = remoteRequests(this.#cluster)
-    const planner = new ReplayPlanner(requests, queue, allowsUnverified)
+    const audience = new ReplayAudience(requests, { ...reach, deadLetterTopic: this.topic })
+    const planner = new ReplayPlanner(requests, queue, audience, allowsUnverified)
     const produce = producerOf(this.#cluster, name)
     const kept = new Map<ReplayMarks, number[]>()
     let count = 0
@@ -248,8 +250,9 @@ export async function replayDeadLetters(cluster: Cluster, queue: string, options
     deadLetter: true,
     limit: true,
     allowUnverified: true,
+    allGroups: true,
   })
-  checkFlags(options, 'allowUnverified')
+  checkFlags(options, 'allowUnverified', 'allGroups')
   const { group, deadLetter, limit } = options
   if (group !== undefined) text('group', group)
   if (deadLetter !== undefined) text('deadLetter', deadLetter)
@@ -266,6 +269,8 @@ export async function replayDeadLetters(cluster: Cluster, queue: string, options
   const replayed = await letters?.replay({
     limit,
     allowsUnverified,
+    allGroups: options.allGroups === true,
+    howToAllow: 'pass { allGroups: true }',
     onDoubt: ({ kind }) => counts[kind]++,
   })
   const { gone, rejected, held, unverified, duplicate: duplicates } = counts

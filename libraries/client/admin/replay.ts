@@ -28,6 +28,7 @@ import { ReplayProgress } from '../share/replay-progress.ts'
 import { findAcls } from './acls.ts'
 import { BLANK, contentsOf, type JobOutcome, performAll } from './job-operations.ts'
 import { lookUpRange } from './offset-lookup.ts'
+import type { ReplayAudience } from './replay-audience.ts'
 import { type AdminRequests, ask, once, succeeded } from './requests.ts'
 import { replayOf, verify } from './verify-letters.ts'
 
@@ -169,10 +170,17 @@ export class ReplayPlanner {
   readonly #requests: AdminRequests
   readonly #queue: QueueAccess
   readonly #allowsUnverified: boolean
+  readonly #audience: ReplayAudience
   readonly #startOffsets = new Map<number, number>()
   #hasAcls: boolean | undefined
 
-  constructor(requests: AdminRequests, queue: QueueAccess, allowsUnverified: boolean) {
+  constructor(
+    requests: AdminRequests,
+    queue: QueueAccess,
+    audience: ReplayAudience,
+    allowsUnverified: boolean,
+  ) {
+    this.#audience = audience
     this.#requests = requests
     this.#queue = queue
     this.#allowsUnverified = allowsUnverified
@@ -180,9 +188,10 @@ export class ReplayPlanner {
 
   /**
    * Verifies a letter against the queue. One that can be neither confirmed nor refuted is `held`,
-   * unless the caller allows it.
+   * unless the caller allows it. Throws OtherGroupsError.
    */
   async plan({ record, origin }: DeadLetter): Promise<Plan> {
+    await this.#audience.expectAllowed(origin)
     const queue = this.#queue
     const hasPartition = origin.partition < queue.partitionCount
     const original = hasPartition

@@ -306,6 +306,8 @@ export interface ReplayOptions {
   readonly limit?: number | undefined
   /** Also replays the dead letters that cannot be verified against the queue. Default: false. */
   readonly allowUnverified?: boolean | undefined
+  /** Replays although other groups read the topic, and so get the records again. Default: false. */
+  readonly allGroups?: boolean | undefined
 }
 
 export interface ReplayResult {

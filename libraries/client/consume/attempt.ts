@@ -34,6 +34,7 @@ export class Attempt implements HandlerContext {
   isAbortable = false
   #calls: Set<{ readonly sinceMs: number }> | undefined
   #longestCallMs = 0
+  #lastCallMs = 0
   /** Set once the records may be passed to another attempt. */
   #abandoned: { readonly reason: unknown } | undefined
   /** The signal is costly, so it is created only if the handler uses it. */
@@ -60,6 +61,7 @@ export class Attempt implements HandlerContext {
     this.#calls.add(entry)
     const end = () => {
       this.#calls!.delete(entry)
+      this.#lastCallMs = clock.monotonicMs()
       this.#longestCallMs = Math.max(this.#longestCallMs, clock.monotonicMs() - entry.sinceMs)
     }
     return call.finally(end)
@@ -68,6 +70,11 @@ export class Attempt implements HandlerContext {
   longestCallMs(nowMs: number): number {
     const [oldest] = this.#calls ?? []
     return Math.max(this.#longestCallMs, nowMs - (oldest?.sinceMs ?? nowMs))
+  }
+
+  /** The last time at which the handler was waiting for the brokers. */
+  lastCallMs(nowMs: number): number {
+    return this.#calls?.size ? nowMs : this.#lastCallMs
   }
 
   /** Prevents the attempt's transactions from committing. */

@@ -51,6 +51,10 @@ export class Claim {
   fromOffset = 0
   /** Records from this offset on are not read. */
   untilOffset = Number.POSITIVE_INFINITY
+  /** The log start offset, if that has passed `fetchOffset`. Nothing more is then fetched. */
+  gapEnd: number | undefined
+  /** The offset that stood for the start of the log or for a date, if the claim began there. */
+  firstOffset: number | undefined
   committedOffset: number | undefined
   /** The metadata of that commit, if it lists finished records. */
   committedList: string | undefined
@@ -120,7 +124,7 @@ export class Claim {
 
   get needsFetching(): boolean {
     const { state, isPaused, fetchOffset = Infinity } = this
-    return state === 'open' && !isPaused && fetchOffset < this.untilOffset
+    return state === 'open' && !isPaused && fetchOffset < this.untilOffset && !this.gapEnd
   }
 
   get canRead(): boolean {
@@ -141,6 +145,7 @@ export class Claim {
     this.serial++
     this.fetchOffset = offset
     this.epoch = epoch
+    this.gapEnd = this.firstOffset = undefined
     this.floorOffset = this.sizeBytes = 0
     this.#unread = []
     this.#read = []

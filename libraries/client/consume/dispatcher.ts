@@ -386,15 +386,24 @@ export class Dispatcher {
     let dueMs = nowMs + Math.min(timeoutMs, SWEEP_MS_MAX)
     for (const job of [...this.#pending]) {
       if (job.context === undefined) continue
-      const endMs = job.sinceMs + timeoutMs + (job.timeout === undefined ? 0 : closeTimeoutMs)
+      let endMs = job.sinceMs + timeoutMs
+      if (job.timeout !== undefined) {
+        // A handler cannot end while an outage holds up its send.
+        const isHeld = job.wasDelayed || this.#options.hadOutage(job.sinceMs)
+        const heldMs = isHeld ? job.context.lastCallMs(nowMs) + SWEEP_MS_MAX : 0
+        endMs = Math.max(endMs, heldMs) + closeTimeoutMs
+      }
       if (nowMs < endMs) dueMs = Math.min(dueMs, endMs)
       else if (job.timeout === undefined) this.#timeOut(job)
       else {
         const { topic, partition, offset } = job.items[0]!
         const where = `${topic}-${partition} offset ${offset}`
-        const text = `abandoning the handler at ${where}, which ignores its signal`
-        this.#options.log(text, { event: 'client.handlers_aborted', topic, partition, offset })
-        this.#onFailure(job, job.timeout)
+        const text =
+          `the handler at ${where} is still running ${closeTimeoutMs} ms after its timeout, and ` +
+          'another call must not overlap it; pass its signal to slow calls, or raise timeout'
+        job.context.abandon(job.timeout)
+        job.context = undefined
+        this.#stop(job, new ProcessingError(text, { topic, partition, offset }, job.timeout))
       }
     }
     this.#sweep =

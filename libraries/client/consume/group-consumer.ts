@@ -73,6 +73,10 @@ export async function startConsumer(
     topics,
     from: plan.from,
     isolation: plan.isolation,
+    skipGaps: plan.skipGaps,
+    gapRemedy:
+      `stop the group and call admin.resetOffsets('${group}', { to: { shift: 0 } }), which moves ` +
+      'only deleted offsets. A live feed can pass { skipGaps: true }',
     rack,
     group: {
       name: group,

@@ -1,7 +1,9 @@
 /** Implements `client.read`. */
+import { UserError } from '../../../base/errors.ts'
 import { checkOptionNames, type OptionNames } from '../../../base/option-names.ts'
 import { ClientError } from '../errors.ts'
-import { between, list, offsetSpecOf } from '../options/values.ts'
+import { between, list, offsetSpecOf, oneOf } from '../options/values.ts'
+import { isInTransactionOn } from '../produce/transactions.ts'
 import { whenReady } from '../topics/codec.ts'
 import { expectTopic, type Topic } from '../topics/topic.ts'
 import type { ConsumerRecord, ReadOptions } from '../types.ts'
@@ -17,6 +19,7 @@ const READ_OPTIONS: OptionNames<ReadOptions> = {
   until: true,
   partitions: true,
   isolation: true,
+  skipGaps: true,
   signal: true,
 }
 const BATCH_RECORDS = 500
@@ -31,6 +34,13 @@ export async function* read<K, V>(
   const { from = 'earliest', until, partitions, signal } = options
   signal?.throwIfAborted()
   const isBounded = until !== undefined
+  const isolation = isolationOf(options.isolation)
+  if (until === 'latest' && isolation === 'committed' && isInTransactionOn(topic.name)) {
+    throw new UserError(
+      `read() would wait for its own transaction, which has sent to ${topic.name}; ` +
+        'read before the first send, or after the transaction',
+    )
+  }
   const subscription = new Subscription(cluster.sibling(), {
     topics: [topic.name],
     partitions:
@@ -38,7 +48,9 @@ export async function* read<K, V>(
       [...new Set(list('partitions', partitions))].map((one) => between('a partition', one, 0)),
     from: offsetSpecOf('from', from),
     until: isBounded ? offsetSpecOf('until', until) : undefined,
-    isolation: isolationOf(options.isolation),
+    isolation,
+    skipGaps: oneOf('skipGaps', options.skipGaps ?? false, [true, false]),
+    gapRemedy: 'pass { skipGaps: true }',
     rack,
     drainTimeoutMs: 0,
     outlastsOutages: true,

@@ -28,6 +28,7 @@ import type { ConsumerHealth } from '../types.ts'
 import { Claim } from './claim.ts'
 import { finishedIn, withFinished } from './finished-offsets.ts'
 import { FirstCounts } from './first-counts.ts'
+import { describeJump, gapError } from './gaps.ts'
 import { type Callbacks, Listener } from './listener.ts'
 
 export interface SubscriptionOptions {
@@ -38,6 +39,10 @@ export interface SubscriptionOptions {
   readonly from: OffsetSpec
   readonly until?: OffsetSpec | undefined
   readonly isolation: 'committed' | 'uncommitted'
+  /** Whether to continue after records that were deleted before they were read. */
+  readonly skipGaps: boolean
+  /** Completes the error for such records, after "To go on without them, ". */
+  readonly gapRemedy: string
   readonly rack?: string | undefined
   readonly group?: GroupPlan | undefined
   /** How long running handlers may delay a revocation or `close`. */
@@ -272,7 +277,9 @@ export class Subscription {
         const text = `cannot seek to offset ${place.offset} of ${claim.topic}-${claim.partition}`
         throw new KafkaError(OFFSET_OUT_OF_RANGE, `${text}, which ends at ${offset}`, true)
       }
-      if (claim.serial === serial) claim.moveTo(offset)
+      if (claim.serial !== serial) return
+      claim.moveTo(offset)
+      if (isFromFirst(place)) claim.firstOffset = offset
     } catch (error) {
       // Closing the subscription fails the lookup.
       if (claim.state === 'dropped') return
@@ -325,14 +332,18 @@ export class Subscription {
     }
     for (const place of places) {
       if (from !== 'earliest') this.#starts.set(nameOf(place), this.#offsetOf(place, from))
-      if (until === undefined) continue
-      const isOffset = typeof until === 'object' && 'offset' in until
-      this.#ends.set(
-        nameOf(place),
-        isOffset ? Promise.resolve(until.offset) : this.#offsetOf(place, until),
-      )
+      if (until !== undefined) this.#ends.set(nameOf(place), this.#endOf(place, until))
     }
     return places
+  }
+
+  /** 'latest' includes every acknowledged record, so it may lie behind an open transaction. */
+  async #endOf(place: Assigned, until: OffsetSpec): Promise<number> {
+    if (until === 'latest')
+      return this.#retried(() => this.#wholeLog.offset(place.topic, place.partition, until))
+    return typeof until === 'object' && 'offset' in until
+      ? until.offset
+      : this.#offsetOf(place, until)
   }
 
   /** Returns an offset from the start to the end of the partition. */
@@ -345,8 +356,10 @@ export class Subscription {
     const end = await at('latest')
     if ('offset' in place) {
       const start = await at('earliest')
-      if (place.offset < start)
-        this.#logJump({ topic, partition, fromOffset: place.offset, toOffset: start })
+      const gap = { topic, partition, fromOffset: place.offset, toOffset: start }
+      if (place.offset < start && !this.#options.skipGaps)
+        throw gapError(gap, "start at 'earliest'")
+      if (place.offset < start) this.#logJump(gap)
       return Math.min(Math.max(place.offset, start), end)
     }
     const offset = await at(place.timeMs)
@@ -439,6 +452,8 @@ export class Subscription {
         claim.committedOffset = offset
         claim.committedList = finished && metadata
         claim.moveTo(start, epoch, finished)
+        if (offset === undefined && (first === undefined || isFromFirst(this.#options.from)))
+          claim.firstOffset = start
         this.#onClaimsChanged()
       }),
     )
@@ -564,7 +579,16 @@ export class Subscription {
       claim.epoch = claim.fetchOffset === position.offset ? position.epoch : -1
       if (!claim.needsFetching) this.#mustReassign = true
     }
+    for (const claim of this.claims) if (claim.gapEnd !== undefined) this.#checkGap(claim)
     this.onChange()
+  }
+
+  /** The fetched records are finished first, and a program can still seek in `onAssigned`. */
+  #checkGap(claim: Claim): void {
+    if (!claim.isEmpty || !claim.mayRun || claim.state !== 'open') return
+    const { topic, partition, fetchOffset, gapEnd } = claim
+    const gap = { topic, partition, fromOffset: fetchOffset!, toOffset: gapEnd! }
+    this.fail(gapError(gap, this.#options.gapRemedy))
   }
 
   /** Returns undefined if the claim has moved or ended since the fetcher got it. */
@@ -577,17 +601,26 @@ export class Subscription {
   #onJump(jump: Truncation): void {
     const claim = this.#fetchedClaim(jump)
     if (claim === undefined) return
-    this.#logJump(jump)
-    if (jump.toOffset > jump.fromOffset) return
-    claim.moveTo(Math.min(jump.toOffset, claim.position ?? jump.toOffset))
+    const { fromOffset, toOffset } = jump
+    if (toOffset <= fromOffset) {
+      this.#logJump(jump)
+      claim.moveTo(Math.min(toOffset, claim.position ?? toOffset))
+    } else if (fromOffset === claim.firstOffset && claim.committedOffset === undefined) {
+      // The log has only moved on between the lookup and the first fetch.
+      claim.firstOffset = toOffset
+      return
+    } else if (this.#options.skipGaps) {
+      this.#logJump(jump)
+      return
+    } else {
+      claim.gapEnd = toOffset
+      this.#fetched.delete(nameOf(claim))
+    }
     this.#onClaimsChanged()
   }
 
   #logJump(jump: Truncation): void {
-    const { topic, partition, fromOffset, toOffset } = jump
-    const cause = toOffset > fromOffset ? 'were deleted before they were read' : 'are gone'
-    const range = `${Math.min(fromOffset, toOffset)} to ${Math.max(fromOffset, toOffset) - 1}`
-    const text = `offsets ${range} of ${topic}-${partition} ${cause}; continuing at ${toOffset}`
+    const text = `${describeJump(jump)}; continuing at ${jump.toOffset}`
     this.#options.log(text, { event: 'client.offset_reset', ...jump })
   }
 
@@ -704,6 +737,9 @@ export class Subscription {
 function nameOf({ topic, partition }: Assigned): string {
   return `${topic}/${partition}`
 }
+
+const isFromFirst = (place: OffsetSpec): boolean =>
+  place === 'earliest' || (typeof place === 'object' && 'timeMs' in place)
 
 interface Selection {
   readonly topic: string | undefined

@@ -52,6 +52,14 @@ interface Enclosing {
 const enclosing = new AsyncLocalStorage<readonly Enclosing[]>()
 let runningCount = 0
 
+/** Whether the caller runs inside a transaction that has sent records to a topic. */
+export function isInTransactionOn(topic: string): boolean {
+  return (enclosing.getStore() ?? []).some(
+    ({ calls }) =>
+      calls?.isOver === false && calls.attempt === runningAttempt() && calls.topics.has(topic),
+  )
+}
+
 export class Transactions {
   readonly #deps: TransactionsDeps
   readonly #id: string
@@ -115,9 +123,10 @@ export class Transactions {
     const { cluster, tracer } = this.#deps
     await ofAttempt(cluster.clock, this.#begin())
     const attempts: Attempt[] = []
-    const send = senderOf(cluster.clock, tracer, (topic, records) =>
-      this.#producer.send(topic, records),
-    )
+    const send = senderOf(cluster.clock, tracer, (topic, records) => {
+      calls.topics.add(topic)
+      return this.#producer.send(topic, records)
+    })
     let offsets: Promise<void> = Promise.resolve()
     const transaction: Transaction = {
       send: ((topic, records) =>
@@ -258,6 +267,7 @@ class Calls {
   readonly #pending: Promise<unknown>[] = []
   #failure: { readonly error: unknown } | undefined
   isOver = false
+  readonly topics = new Set<string>()
   #reject: (reason: Error) => void = () => {}
   /** Rejects when the transaction stops waiting for the application. */
   readonly interrupted = new Promise<never>((_, reject) => {
