@@ -2,8 +2,10 @@
  * Finds the credentials for S3: in the settings, in a file, in the environment, or from a role.
  * Error messages never quote a credential.
  */
+
 import { readFile } from 'node:fs/promises'
 import { ObjectStoreError, type S3Location } from '../object-store.ts'
+import { decodeText } from '../text.ts'
 import { type Role, roleOf } from './aws-roles.ts'
 import type { Environment } from './aws-service.ts'
 import type { AwsCredentials } from './aws-signature.ts'
@@ -83,10 +85,12 @@ export class CredentialSource {
     const environment = this.#environment
     if (accessKeyId !== undefined) return checked('the settings', accessKeyId, secretAccessKey)
     if (credentialsFile !== undefined) {
-      const text = await readFile(credentialsFile, 'utf8').catch((error: NodeJS.ErrnoException) => {
-        const message = `Cannot read the credentials file ${credentialsFile}: ${error.code}`
-        throw new ObjectStoreError('rejected', message)
-      })
+      const text = await readFile(credentialsFile)
+        .then((bytes) => decodeText(bytes, 'the file'))
+        .catch(({ code, message }: NodeJS.ErrnoException) => {
+          const problem = `Cannot read the credentials file ${credentialsFile}: ${code ?? message}`
+          throw new ObjectStoreError('rejected', problem)
+        })
       const values = valuesIn(text, environment['AWS_PROFILE'] ?? 'default')
       const [id, secret] = [values.get('accesskeyid'), values.get('secretaccesskey')]
       return checked(credentialsFile, id, secret, values.get('sessiontoken'))

@@ -1,8 +1,10 @@
 /** The production implementation of `World`. */
+
 import { readFile } from 'node:fs/promises'
 import type { Logger } from '../logger.ts'
 import type { Network } from '../network.ts'
 import type { Rpc } from '../rpc.ts'
+import { decodeText } from '../text.ts'
 import type { World } from '../world.ts'
 import { realClock } from './clock.ts'
 import { descriptorLimit } from './descriptors.ts'
@@ -44,6 +46,6 @@ export function realWorld(options: {
     clientNetwork: (trust) => new RealNetwork({ trust }),
     openObjectStore,
     fetch: globalThis.fetch,
-    readText: (url) => readFile(url, 'utf8'),
+    readText: async (url) => decodeText(await readFile(url), url.href),
   }
 }

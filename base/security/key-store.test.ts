@@ -16,6 +16,12 @@ const certificatesIn = (pem: string) =>
   )
 
 describe('base/security/key-store', () => {
+  it('reads PEM in UTF-16, and with attributes in Latin-1', () => {
+    const pem = `friendlyName: é\n${readKeyStore(storeOf('trust-jks'), GOOD).authorities}`
+    for (const bytes of [Buffer.from(`\uFEFF${pem}`, 'utf16le'), Buffer.from(pem, 'latin1')])
+      assert.ok(certificatesIn(readKeyStore(bytes, GOOD).authorities).length > 0)
+  })
+
   for (const [name, length] of [
     ['jks-rsa', 2],
     ['jks-ec', 2],

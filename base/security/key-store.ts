@@ -2,9 +2,11 @@
  * Converts the key store and trust store formats that Kafka supports (JKS, PKCS12 and PEM) to PEM.
  * The format is detected from the file's contents.
  */
+
 import { createHash, createPrivateKey, timingSafeEqual, X509Certificate } from 'node:crypto'
 import { normalizePem, pemOf } from '../pem.ts'
 import { ownRequire } from '../real/modules.ts'
+import { decodeLoosely } from '../text.ts'
 import { DerError, itemsOf } from './der.ts'
 
 export interface KeyStore {
@@ -44,7 +46,7 @@ const WRONG = 'the password is wrong, or the file is corrupt'
 export function readKeyStore(bytes: Buffer, passwords: StorePasswords): KeyStore {
   const isJks = bytes.length >= 4 && bytes.readUInt32BE(0) === JKS_MAGIC
   if (!isJks && bytes[0] !== DER_SEQUENCE) {
-    const text = normalizePem(bytes.toString('utf8'))
+    const text = normalizePem(decodeLoosely(bytes))
     return { chain: text, key: text, authorities: text }
   }
   try {

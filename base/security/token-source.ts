@@ -116,7 +116,8 @@ function readToken(path: string, { readText }: TokenSourceDeps): string {
   try {
     text = readText(path)
   } catch (error) {
-    throw new TokenSourceError(`cannot read the token file ${path}`, false, { cause: error })
+    const message = `cannot use the token file: ${messageOf(error)}`
+    throw new TokenSourceError(message, false, { cause: error })
   }
   return checked(text, path)
 }

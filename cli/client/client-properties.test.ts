@@ -42,6 +42,11 @@ describe('cli/client/client-properties', () => {
     assert.notEqual(access('security.protocol=SSL').network, realNetwork)
   })
 
+  it('does not take a file in UTF-16 without a BOM for an empty one', () => {
+    writeFileSync(file, LOGIN, 'utf16le')
+    assert.throws(() => accessOf(file), /line 1 of .*client.properties .*UTF-8/)
+  })
+
   it('reads the token file again for each authentication', async () => {
     const path = join(directory, 'token')
     const { login } = access(`${OAUTH}${ENDPOINT}=${pathToFileURL(path)}`)

@@ -33,7 +33,7 @@ export function addUser(): void {
 }
 
 /** Writes a file that only root and the node can read, since settings may contain passwords. */
-export function writePrivate(path: string, text: string): void {
+export function writePrivate(path: string, text: string | Buffer): void {
   mkdirSync(dirname(path), { recursive: true })
   writeFileSync(`${path}.new`, text, { mode: 0o640 })
   execFileSync('chgrp', [USER, `${path}.new`])
@@ -110,7 +110,7 @@ export class ServiceFiles {
    */
   backUp(paths: readonly string[]): () => void {
     const { settingsFile } = this
-    const read = (path: string) => (existsSync(path) ? readFileSync(path, 'utf8') : undefined)
+    const read = (path: string) => (existsSync(path) ? readFileSync(path) : undefined)
     const texts = new Map([this.#unit, settingsFile, ...paths].map((path) => [path, read(path)]))
     texts.set(settingsFile, read(this.runningSettingsFile) ?? read(settingsFile))
     return () => {

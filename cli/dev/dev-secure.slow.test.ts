@@ -88,8 +88,8 @@ describe('cli/dev --secure', () => {
   /** Runs the printed odradek commands, also without credentials and with a wrong password. */
   function ownCommands(output: string): void {
     const [produce = '', consume = ''] = output.match(/(?<=npx odradek ).*/g) ?? []
-    const run = (line: string) => {
-      return spawnSync(process.execPath, [PROGRAM, ...line.split(' ')], { encoding: 'utf8' })
+    const run = (line: string, input = Buffer.alloc(0)) => {
+      return spawnSync(process.execPath, [PROGRAM, ...line.split(' ')], { encoding: 'utf8', input })
     }
     assert.equal(run(produce).status, 0)
     assert.match(run(`${consume} --count 1`).stdout, /hello/)
@@ -100,8 +100,12 @@ describe('cli/dev --secure', () => {
     const [dave] = JSON.parse(run(`user add dave -o json ${access}`).stdout)
     assert.deepEqual([dave.name, dave.password.length], ['dave', password.length])
     const carol = join(data, 'carol.properties')
-    const login = `username="carol" password="${password}"`
-    writeFileSync(carol, readFileSync(file, 'utf8').replace(/username=.*"/, login))
+    const change = `user add carol --password-stdin ${access}`
+    assert.match(run(change, Buffer.from('päss', 'latin1')).stderr, /standard input.*UTF-8/)
+    assert.equal(run(change, Buffer.from('\uFEFFpäss\r\n', 'utf16le')).status, 0)
+    const login = 'username="carol" password="päss"'
+    const properties = readFileSync(file, 'utf8').replace(/username=.*"/, login)
+    writeFileSync(carol, `\uFEFF${properties}`, 'utf16le')
     const carols = produce.replace(file, carol)
     assert.match(run(carols).stderr, /AUTHORIZATION_FAILED/)
     assert.equal(run(`acl allow write describe --user carol --topic greetings ${access}`).status, 0)

@@ -3,7 +3,7 @@
  * data: a CA, a certificate for each node, and a user with a password. The CA and the user are
  * reused across restarts.
  */
-import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { chmodSync, existsSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { realRandom } from '../../base/real/random.ts'
 import { parseProperties } from '../../kafka/config/properties.ts'
@@ -23,6 +23,7 @@ import {
   newPassword,
   propertiesText,
 } from '../deploy/init/secure-settings.ts'
+import { readSettingsFile } from '../server/settings-file.ts'
 
 export interface DevSecurity {
   /** The path of the CA certificate. */
@@ -116,7 +117,7 @@ function clusterIdOf(root: string): string | undefined {
 
 function settingIn(file: string, name: string): string | undefined {
   if (!existsSync(file)) return undefined
-  return parseProperties(readFileSync(file, 'utf8')).find((one) => one.name === name)?.value
+  return parseProperties(readSettingsFile(file)).find((one) => one.name === name)?.value
 }
 
 /** Writes a file that only its owner can read, tightening the mode if it already exists. */

@@ -1,5 +1,4 @@
 /** Connects a mirror command to both clusters and to their schema registries. */
-import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { messageOf, UserError } from '../../base/errors.ts'
 import { realClock } from '../../base/real/clock.ts'
@@ -9,6 +8,7 @@ import { hidesLogEnd, mirrorStatus } from '../../libraries/client/admin/mirror.t
 import { type AdminRequests, remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import { ClientError, KafkaError } from '../../libraries/client/errors.ts'
+import { textOf } from '../../libraries/client/options/config-file.ts'
 import { isTransient, persist } from '../../libraries/client/retry.ts'
 import type { RestClient } from '../../libraries/schemas/rest-client.ts'
 import { accessOf, securityOf } from '../client/client-properties.ts'
@@ -205,7 +205,7 @@ export function nodeSecurityOf(configFile: string): ClientSecurity {
   if (login?.mechanism !== 'OAUTHBEARER') return { trust, login }
   const { source } = login
   if (!('tokenFile' in source)) return { trust, login: { ...login, source } }
-  const token = readFileSync(source.tokenFile, 'utf8').trim()
+  const token = textOf(source.tokenFile).trim()
   return { trust, login: { ...login, source: { token } } }
 }
 

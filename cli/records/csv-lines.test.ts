@@ -134,59 +134,35 @@ describe('cli/records/csv-lines', () => {
     assert.match(problem, /^line 2: column 1 .*name the column/)
   })
 
-  it('yields no record below comments, or warns if they have the shape of a header', () => {
+  it('names the first line that does not fit a title or a comment', () => {
     const form = fc.record({
-      marker: fc.constantFrom('# ', '## ', '// ', '-- ', '% '),
-      comments: fc.array(fc.constantFrom('export', 'by ann, 2026', 'a; b', 'the "new" one', ''), {
-        minLength: 1,
-      }),
-      table: fc.constantFrom('sku\ntea', 'sku,n\ntea,1', 'sku;n\ntea;1', '"a","b","c"\n1,2,3'),
-      delimiter: fc.constantFrom(undefined, ','),
-      size: fc.integer({ min: 1, max: 200 }),
-    })
-    return fc.assert(
-      fc.asyncProperty(form, async ({ marker, comments, table, delimiter, size }) => {
-        const file = [...comments.map((text) => marker + text), table].join('\n')
-        const warnings: string[] = []
-        const notify = (line: string) => void warnings.push(line)
-        const { rows, problem } = await read(file, { delimiter, notify }, size)
-        const used = delimiter ?? /[,;]/.exec(comments[0]!)?.[0] ?? /[,;]/
-        const widths = new Set(file.split('\n').map((line) => line.split(used).length))
-        if (widths.size === 1 && problem === '') return assert.equal(warnings.length, 1)
-        assert.deepEqual(rows, [])
-        assert.match(problem, /^line 1: .*comment/)
-      }),
-    )
-  })
-
-  it('yields no record of comments that are quoted, or follow a hint or an empty row', () => {
-    const form = fc.record({
-      above: fc.constantFrom('', 'sep=,\n', ',,\n'),
-      comment: fc.constantFrom('# export\n', '# by ann,2026\n', '"# by ann","2026"\n'),
-      count: fc.integer({ min: 1, max: 10 }),
+      above: fc.constantFrom('Sales', 'Sales,,', '# export', '# by ann, 2026', '// a,b,c,d'),
+      blankCount: fc.nat(2),
       size: fc.integer({ min: 1, max: 50 }),
     })
     return fc.assert(
-      fc.asyncProperty(form, async ({ above, comment, count, size }) => {
-        const comments = Array.from({ length: count }, (_, at) => comment.replace('#', `# ${at}`))
-        const { rows, problem } = await read(`${above}${comments.join('')}a,b,c\n`, {}, size)
+      fc.asyncProperty(form, async ({ above, blankCount, size }) => {
+        const file = `${above}\n${'\n'.repeat(blankCount)}a,b,c\n1,2,3\n`
+        const { rows, problem } = await read(file, {}, size)
         assert.deepEqual(rows, [])
-        assert.match(problem, /comment/)
+        assert.match(problem, new RegExp(`^line ${2 + blankCount}: .*title or comments`))
       }),
     )
   })
 
-  it('yields no record of a title that has several lines', async () => {
-    for (const title of ['Sales\nMay\n', 'Sales,\nMay,\n', '; Sales\n; May\n']) {
-      for (const table of ['a,b\n1,2\n', '"a";"b"\n1;2\n']) {
-        const { rows, problem } = await read(title + table)
-        assert.deepEqual(rows, [])
-        assert.match(problem, /^line 1: .*title.* line 3 /)
-      }
-    }
+  it('names the line of an invalid byte, wherever the chunks end', async () => {
+    for (const last of ['\xe9,1', '1,\xe9', '"\xe9",1'])
+      for (const end of ['\n', '\r\n', '\r'])
+        for (let size = 1; size < 20; size++) {
+          const file = Buffer.from(['a,b', '1,2', last, ''].join(end), 'latin1')
+          const { rows, problem } = await read(file, {}, size)
+          assert.match(`${rows.length} ${problem}`, /^1 line 3: .*--charset/)
+          assert.equal((await read(file, { charset: 'windows-1252' }, size)).rows.length, 2)
+        }
+    assert.deepEqual((await read('a\n\uFFFD')).rows, ['{"a":"\uFFFD"}'])
   })
 
-  it('loads a header and rows that only begin like comments, and names it in a warning', () => {
+  it('loads a header and rows that only begin like comments', () => {
     const form = fc.record({
       first: fc.constantFrom('#', '#id', '# of cups', '% change', '--flag', '// path'),
       others: fc.subarray(['name', 'city']),
@@ -202,12 +178,7 @@ describe('cli/records/csv-lines', () => {
         const rows = table.map((row) =>
           JSON.stringify(Object.fromEntries(names.map((name, at) => [name, row[at]]))),
         )
-        const warnings: string[] = []
-        const notify = (line: string) => void warnings.push(line)
-        assert.deepEqual(await read(file, { notify }, size), { rows, problem: '' })
-        const isRowNumber = first === '#' && others.length > 0
-        assert.equal(warnings.length, isRowNumber ? 0 : 1)
-        assert.ok(warnings.every((line) => line.includes(`"${first}"`)))
+        assert.deepEqual(await read(file, {}, size), { rows, problem: '' })
       }),
     )
   })

@@ -29,16 +29,22 @@ describe('cli/records/input-lines', () => {
     }
   })
 
-  it('keeps bytes that are not text, even if they start like a BOM', async () => {
-    for (const line of ['0096ff', 'fffe0001', 'feff', '610d62', '61efbbbf']) {
+  it('keeps bytes that are not text', async () => {
+    for (const line of ['0096ff', '6100', '610d62', '61efbbbf']) {
       assert.deepEqual(await read([hex(`${line}0a`)]), [hex(line)])
     }
     assert.deepEqual(await read([hex('efbbbf610d0a')], 'binary'), [hex('efbbbf610d')])
   })
 
-  it('rejects UTF-16 without a BOM, and input that is not in the named charset', async () => {
-    await assert.rejects(read([utf16('one\ntwo\n')]), /--charset utf-16le/)
-    await assert.rejects(read([utf16('one\ntwo\n').swap16()]), /--charset utf-16be/)
-    await assert.rejects(read([hex('61ff0a')], 'utf-8'), /not valid utf-8/)
+  it('yields the lines before one that is not in the named encoding', async () => {
+    for (const [bytes, charset] of [
+      [hex('610aff0a'), 'utf-8'],
+      [hex('efbbbf610aff0a')],
+      [hex('fffe61000a0000d80a00')],
+    ] as const) {
+      const lines = linesOf([bytes], { charset, notify: () => {} })
+      assert.deepEqual((await lines.next()).value, [hex('61')])
+      await assert.rejects(lines.next(), /not valid utf-.*--charset/)
+    }
   })
 })

@@ -1,9 +1,10 @@
 /**
  * Splits input into lines of bytes. Only what frames a text file is removed: a byte order mark
- * (BOM) and the line ends. The lines are not decoded unless the input is UTF-16, whose line ends
- * are not single bytes, or the user names a charset.
+ * (BOM) and the line ends. The lines are decoded only if a BOM or the user names an encoding.
  */
+
 import { UserError } from '../../base/errors.ts'
+import { encodingOfBom } from '../../base/text.ts'
 
 export interface LineOptions {
   /** A charset to convert to UTF-8, or BINARY to split at LF and change nothing. */
@@ -16,9 +17,7 @@ const BINARY = 'binary'
 export const RECORD_BYTES_MAX = 128 * 1024 * 1024
 const LF = 0x0a
 const CR = 0x0d
-const UTF8_BOM = Buffer.from([0xef, 0xbb, 0xbf])
-/** The number of bytes needed to recognize an encoding. */
-const HEAD_BYTES = 4
+const BOM_BYTES_MAX = 3
 
 type Chunks = AsyncIterable<Buffer> | Iterable<Buffer>
 
@@ -56,64 +55,54 @@ export async function* linesOf(input: Chunks, options: LineOptions): AsyncGenera
   if (partBytes > 0) yield [Buffer.concat(parts)]
 }
 
-/** Removes the BOM, and converts to UTF-8 if there is a charset to convert from. */
+/**
+ * Yields UTF-8 without a BOM, or the bytes as they are if nothing names their encoding. Throws
+ * UserError after it has yielded the text before an invalid byte.
+ */
 export async function* decoded(input: Chunks, options: LineOptions): AsyncGenerator<Buffer> {
-  let convert: ((chunk?: Buffer) => Buffer) | undefined
-  let isFirst = true
+  let convert: ((chunk?: Buffer) => Iterable<Buffer>) | undefined
   for await (const chunk of withWholeHead(input)) {
-    const hasBom = isFirst && chunk.subarray(0, UTF8_BOM.length).equals(UTF8_BOM)
-    if (isFirst && !hasBom) {
-      const charset = options.charset ?? detectUtf16(chunk, options)
-      if (charset !== undefined) convert = converterOf(charset)
+    if (convert === undefined) {
+      const marked = encodingOfBom(chunk)
+      if (marked?.startsWith('utf-16'))
+        options.notify(`converting the input from ${marked} to UTF-8`)
+      const charset = marked ?? options.charset
+      convert = charset === undefined ? (one) => (one ? [one] : []) : converterOf(charset)
     }
-    isFirst = false
-    yield convert?.(chunk) ?? (hasBom ? chunk.subarray(UTF8_BOM.length) : chunk)
+    yield* convert(chunk)
   }
-  if (convert !== undefined) yield convert()
+  yield* convert?.() ?? []
 }
 
-/** Joins the first chunks until the encoding can be recognized, but never delays a whole line. */
+/** Joins the first chunks until they can hold a BOM, but never delays a whole line. */
 async function* withWholeHead(input: Chunks): AsyncGenerator<Buffer> {
   let head: Buffer | undefined = Buffer.alloc(0)
   for await (const chunk of input) {
     const joined: Buffer = head === undefined ? chunk : Buffer.concat([head, chunk])
     head =
-      head !== undefined && joined.length < HEAD_BYTES && !joined.includes(LF) ? joined : undefined
+      head !== undefined && joined.length < BOM_BYTES_MAX && !joined.includes(LF)
+        ? joined
+        : undefined
     if (head === undefined) yield joined
   }
   if (head !== undefined) yield head
 }
 
-/**
- * Binary data can start with the bytes of a BOM too, so the input must also look like text: it
- * starts with an ASCII character or contains a line end.
- */
-function detectUtf16(head: Buffer, { notify }: LineOptions): string | undefined {
-  for (const charset of ['utf-16le', 'utf-16be']) {
-    const text = new TextDecoder(charset, { ignoreBOM: true }).decode(head)
-    if (/^\uFEFF(?:[\t -~]|[^\n]*\n)/.test(text)) {
-      notify(`converting the input from ${charset} to UTF-8; --charset ${BINARY} keeps the bytes`)
-      return charset
-    }
-    // Without a BOM, it could as well be a series of small binary numbers.
-    if (/^[ -~]{2}[^\n]*\n|^[ -~]{8}|^[ -~]\r?\n/.test(text)) {
-      throw new UserError(
-        `the input looks like UTF-16; pass --charset ${charset} to convert it, ` +
-          `or --charset ${BINARY} to keep the bytes`,
-      )
-    }
-  }
-  return undefined
-}
-
 /** The returned function is called with each chunk, and then once without. */
-function converterOf(charset: string): (chunk?: Buffer) => Buffer {
-  const decoder = new TextDecoder(charset, { fatal: true })
-  return (chunk) => {
+function converterOf(charset: string): (chunk?: Buffer) => Iterable<Buffer> {
+  // A fatal decoder does not tell where it has failed.
+  const [strict, loose] = [new TextDecoder(charset, { fatal: true }), new TextDecoder(charset)]
+  return function* (chunk) {
+    // Without `stream`, Node 20 reads windows-1252 as Latin-1.
+    const mode = { stream: chunk !== undefined }
+    const text = loose.decode(chunk, mode)
     try {
-      return Buffer.from(decoder.decode(chunk, { stream: chunk !== undefined }))
-    } catch (error) {
-      throw new UserError(`this or a later line is not valid ${charset}`, 1, { cause: error })
+      strict.decode(chunk, mode)
+    } catch (cause) {
+      yield Buffer.from(text.slice(0, text.indexOf('\uFFFD')))
+      const advice = 'save it as UTF-8, or pass its --charset, such as windows-1252'
+      throw new UserError(`the input is not valid ${charset}; ${advice}`, 1, { cause })
     }
+    yield Buffer.from(text)
   }
 }

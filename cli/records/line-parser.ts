@@ -97,8 +97,8 @@ export class LineParser {
     if (this.#isJson) return this.#ofJson(line)
     const where = `line ${number}`
     if (this.#options.repartition === true) throw new UserError('--repartition needs JSON input')
-    if (this.#options.charset === undefined && !isUtf8(line)) {
-      this.#warn(where, 'is not UTF-8 and is sent unchanged; use --charset to convert text')
+    if (this.#options.charset === undefined && (!isUtf8(line) || line.includes(0))) {
+      this.#warn(where, 'is not UTF-8 text and is sent unchanged; use --charset to convert text')
     }
     if (this.#options.charset === undefined && line.includes(CR)) {
       this.#warn(where, 'contains a carriage return, which is kept; only LF and CRLF end a line')

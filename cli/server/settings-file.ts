@@ -1,8 +1,9 @@
 /** Reads a node's settings from a properties file and from `--set key=value` flags. */
+
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { UserError } from '../../base/errors.ts'
-import { textOfFile } from '../../base/properties.ts'
+import { decodeText } from '../../base/text.ts'
 import { plainValue } from '../../http/cluster/setting-units.ts'
 import { loadSettings, type Profile } from '../../kafka/config/load.ts'
 import { shownName } from '../../kafka/config/secrets.ts'
@@ -39,8 +40,9 @@ export function settingsOfLaunch({ file, environment, flags, profile }: Launch):
 /** Reads a configuration file. Throws UserError with the reason if that fails. */
 export function readSettingsFile(path: string): string {
   try {
-    return textOfFile(readFileSync(path))
+    return decodeText(readFileSync(path), path)
   } catch (error) {
+    if (error instanceof UserError) throw error
     throw new UserError(`cannot read ${path}: ${whyNot(error)}`, 2, { cause: error })
   }
 }

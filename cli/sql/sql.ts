@@ -1,11 +1,12 @@
 /** odradek sql QUERY: runs SQL over topics, with DuckDB in this process. */
+
 import { readFile } from 'node:fs/promises'
 import { buffer } from 'node:stream/consumers'
 import type { Command } from 'commander'
 import { messageOf, UserError } from '../../base/errors.ts'
+import { decodeText } from '../../base/text.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { Catalog } from '../../libraries/schemas/catalog.ts'
-import { schemaFileText } from '../../libraries/schemas/file-text.ts'
 import type { MapEntries } from '../../libraries/schemas/schema.ts'
 import { TopicJson } from '../../libraries/schemas/topic-json.ts'
 import {
@@ -79,10 +80,9 @@ async function queryText(given: string | undefined, file: string | undefined): P
   }
   if (given !== undefined && given !== '-') return given.replace(/^\ufeff/, '')
   try {
-    const bytes = await (file === undefined || file === '-'
-      ? buffer(process.stdin)
-      : readFile(file))
-    return schemaFileText(bytes).replace(/\r\n?/g, '\n')
+    const path = file === '-' ? undefined : file
+    const bytes = await (path === undefined ? buffer(process.stdin) : readFile(path))
+    return decodeText(bytes, path ?? 'standard input').replace(/\r\n?/g, '\n')
   } catch (cause) {
     throw new UserError(`cannot read the query: ${messageOf(cause)}`, EXIT.usage, { cause })
   }

@@ -1,8 +1,9 @@
 /** The schemas in `http.schemas.directory`, with which records are read and written unframed. */
+
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { decodeText } from '../../base/text.ts'
 import { ByteWriter } from '../../libraries/schemas/bytes.ts'
-import { schemaFileText } from '../../libraries/schemas/file-text.ts'
 import { type ParsedSchema, parseFile } from '../../libraries/schemas/formats.ts'
 import type { Framed } from '../../libraries/schemas/framing.ts'
 import { fullNameIn } from '../../libraries/schemas/history.ts'
@@ -39,7 +40,7 @@ export class SchemaFile {
   get schema(): ParsedSchema {
     const read = (name: string) => {
       const path = join(this.#directory, name)
-      return existsSync(path) ? schemaFileText(readFileSync(path)) : undefined
+      return existsSync(path) ? decodeText(readFileSync(path), name) : undefined
     }
     try {
       const format = this.format === 'avro' ? 'AVRO' : 'PROTOBUF'

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { UserError } from '../../base/errors.ts'
-import { textOfFile } from '../../base/properties.ts'
 import { parseProperties } from './properties.ts'
 
 const pairs = (text: string) => parseProperties(text).map(({ name, value }) => [name, value])
@@ -18,7 +17,7 @@ describe('kafka/config/properties', () => {
   })
 
   it('skips comments and blank lines, and counts them', () => {
-    const found = parseProperties('\uFEFF# one\n! two\n\n   \n  a=1\r\nb=2\rc=#3')
+    const found = parseProperties('# one\n! two\n\n   \n  a=1\r\nb=2\rc=#3')
     assert.deepEqual(
       found.map(({ name, value, line }) => [name, value, line]),
       [
@@ -67,20 +66,5 @@ describe('kafka/config/properties', () => {
     assert.deepEqual(pairs(text), [
       ['sasl.jaas.config', 'a.b.Module required oauth.client.id="me" oauth.scope="x";'],
     ])
-  })
-
-  it('reads files saved by Windows editors', () => {
-    const text = 'node.id=1\r\nnum.partitions=2\r\n'
-    const little = Buffer.from(`\uFEFF${text}`, 'utf16le')
-    for (const bytes of [Buffer.from(`\uFEFF${text}`), little, Buffer.from(little).swap16()]) {
-      const values = parseProperties(textOfFile(bytes)).map(({ value }) => value)
-      assert.deepEqual(values, ['1', '2'])
-    }
-  })
-
-  it('falls back to Latin-1 for invalid UTF-8', () => {
-    const [path] = parseProperties(textOfFile(Buffer.from('log.dirs=/m\u00fcll', 'latin1')))
-    assert.equal(path!.value, '/m\u00fcll')
-    assert.equal(textOfFile(Buffer.from('/m\u00fcll')), '/m\u00fcll')
   })
 })

@@ -1,10 +1,5 @@
 /** Parses the properties files of a node. */
-import {
-  joinedPropertiesIn,
-  type Property,
-  propertiesIn,
-  type SettingNames,
-} from '../../base/properties.ts'
+import { type Property, propertiesIn, type SettingNames } from '../../base/properties.ts'
 import { expectNoSecretIn, isSecretSetting } from './secrets.ts'
 import { brokerSetting } from './settings.ts'
 
@@ -21,4 +16,5 @@ export function parseProperties(text: string): Property[] {
 }
 
 /** Returns the entries that a backslash continues on another line. */
-export const joinedProperties = (text: string): Property[] => joinedPropertiesIn(text, NAMES)
+export const joinedProperties = (text: string): Property[] =>
+  propertiesIn(text, NAMES).filter(({ isJoined }) => isJoined)

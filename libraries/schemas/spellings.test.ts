@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { ByteWriter } from './bytes.ts'
-import { schemaFileText } from './file-text.ts'
 import { parseSchema } from './formats.ts'
 import { parseJson, printJson } from './json-text.ts'
 import { GOOGLE_FILES } from './protobuf/generated/google.ts'
@@ -270,20 +269,10 @@ describe('libraries/schemas/spellings: the precision of encoded values', () => {
 })
 
 describe('libraries/schemas/spellings: files', () => {
-  it('reads a schema with comments, in UTF-8 or UTF-16', () => {
+  it('reads a schema with comments', () => {
     const text = '/* é */ {"type": "fixed", // "x"\r\n"name": "F", "doc": "a // b", "size": 1}'
-    const files = [text, `\ufeff${text}`].flatMap((one) => [
-      Buffer.from(one),
-      Buffer.from(one, 'utf16le'),
-      Buffer.from(one, 'utf16le').swap16(),
-    ])
-    for (const file of files) {
-      assert.equal(
-        parse('AVRO', schemaFileText(file)).print(false),
-        '{"type":"fixed","name":"F","doc":"a // b","size":1}',
-      )
-    }
-    assert.throws(() => schemaFileText(Buffer.from('{\n"é"', 'latin1')), /line 2/)
+    const printed = '{"type":"fixed","name":"F","doc":"a // b","size":1}'
+    assert.equal(parse('AVRO', text).print(false), printed)
     assert.throws(() => parse('AVRO', '{\n"type": "int",\n}'), /line 3/)
   })
 

@@ -3,10 +3,12 @@
  * listener, and `ssl.keystore.*` and `ssl.truststore.*` name files or contain PEM. Each listener
  * can override them with the prefix `listener.name.NAME.`.
  */
+
 import { messageOf, UserError } from '../../base/errors.ts'
 import { hasValidCertificates, normalizePem } from '../../base/pem.ts'
 import { whyUnusable } from '../../base/real/tls.ts'
 import { type KeyStore, readKeyStore } from '../../base/security/key-store.ts'
+import { decodeLoosely } from '../../base/text.ts'
 import { parseProtocolMap } from '../../kafka/config/listeners.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
 import {
@@ -121,7 +123,7 @@ function keyFile({ settings, read }: SslDeps): string | undefined {
   const path = settings.optionalText(KEY_LOCATION)
   if (path === null) return undefined
   try {
-    return normalizePem(read(path).toString('utf8'))
+    return normalizePem(decodeLoosely(read(path)))
   } catch (error) {
     throw unreadable(KEY_LOCATION, path, error)
   }

@@ -1,9 +1,11 @@
 /** The keys in `secrets.key.file`, reloaded when the file changes. */
+
 import type { Clock } from '../../base/clock.ts'
 import type { Disk } from '../../base/disk.ts'
 import { messageOf, UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import { KEY_COMMAND, Vault } from '../../base/security/vault.ts'
+import { decodeText } from '../../base/text.ts'
 
 const POLL_AGAIN_MS = 10_000
 
@@ -52,6 +54,6 @@ export class KeyFile {
   }
 
   #read(): Vault {
-    return new Vault(this.#deps.disk.readFile(this.#path).toString())
+    return new Vault(decodeText(this.#deps.disk.readFile(this.#path), this.#path))
   }
 }

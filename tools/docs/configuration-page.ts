@@ -23,7 +23,7 @@ A node takes each setting from the first of these sources that has it:
 1. The flag \`--set name=value\`.
 2. The environment. \`ODRADEK_LOG_RETENTION_MS\`, \`KAFKA_LOG_RETENTION_MS\` and
    \`KAFKA_CFG_LOG_RETENTION_MS\` all set \`log.retention.ms\`, in that order of precedence.
-3. The properties file.
+3. The properties file, in UTF-8, or in UTF-16 with a byte order mark.
 4. The [profile](#profiles).
 5. The default.
 

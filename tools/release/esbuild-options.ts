@@ -1,4 +1,5 @@
 /** The esbuild options that the bundles for Node.js have in common. */
+import { readFileSync } from 'node:fs'
 import { brotliCompressSync } from 'node:zlib'
 import type { BuildOptions, StdinOptions } from 'esbuild'
 import { libzstdBinary } from '../../base/wire/batch/libzstd-binary.ts'
@@ -19,11 +20,16 @@ const FOR_NODE = {
   define: { 'import.meta.libzstd': JSON.stringify(LIBZSTD) },
 } as const satisfies BuildOptions
 
-/** Builds ES modules. npm packages stay external. */
+const { dependencies, optionalDependencies } = JSON.parse(
+  readFileSync(new URL('../../../package.json', import.meta.url), 'utf8'),
+)
+/** The libraries import the packages that are installed with them, and contain any others. */
+export const INSTALLED = Object.keys({ ...dependencies, ...optionalDependencies })
+
 export const ES_MODULES = {
   ...FOR_NODE,
   format: 'esm',
-  packages: 'external',
+  external: INSTALLED,
 } as const satisfies BuildOptions
 
 export const COMMON_JS = {

@@ -4,7 +4,7 @@ import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { basename, dirname, join } from 'node:path'
 import { brotliCompressSync } from 'node:zlib'
 import { build } from 'esbuild'
-import { COMMON_JS, ES_MODULES, lazyEntries } from './esbuild-options.ts'
+import { COMMON_JS, ES_MODULES, INSTALLED, lazyEntries } from './esbuild-options.ts'
 
 const CLIENT = 'dist/libraries/client/client.js'
 const STREAMS = 'dist/libraries/streams/app.js'
@@ -90,7 +90,7 @@ async function writeCommonJs(root: string, define: Record<string, string>): Prom
     absWorkingDir: root,
     define: { ...COMMON_JS.define, ...define },
     outfile: `${FOLDER}/libraries.cjs`,
-    packages: 'external',
+    external: INSTALLED,
     banner: { js: `'use strict';${COMMON_JS.banner.js}` },
   })
   for (const name of Object.keys(LIBRARIES)) {

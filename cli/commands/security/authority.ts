@@ -1,4 +1,5 @@
 /** A private CA in a directory, and the certificates that it issues. */
+
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
 import { isIP, isIPv4 } from 'node:net'
@@ -11,6 +12,7 @@ import {
   makeCertificate,
   type SubjectNames,
 } from '../../../base/security/certificate-maker.ts'
+import { decodeLoosely } from '../../../base/text.ts'
 import { identityUri } from '../../../proto/certificates.ts'
 import { EXIT, wholeNumber } from '../../client/session.ts'
 import { onFile, replaceFile } from '../../private-files.ts'
@@ -79,8 +81,8 @@ export function createAuthority(directory: string, clusterId: string): Authority
 export function readAuthority(directory: string): Authority | undefined {
   const [keyFile, file] = [join(directory, 'ca.key'), join(directory, 'ca.pem')]
   if (!existsSync(keyFile) && !existsSync(file)) return undefined
-  const certificate = onFile(file, () => new X509Certificate(readFileSync(file)))
-  const key = onFile(keyFile, () => createPrivateKey(readFileSync(keyFile)))
+  const certificate = onFile(file, () => new X509Certificate(decodeLoosely(readFileSync(file))))
+  const key = onFile(keyFile, () => createPrivateKey(decodeLoosely(readFileSync(keyFile))))
   if (!certificate.checkPrivateKey(key)) throw new UserError(`${keyFile} is not the key of ${file}`)
   if (Date.parse(certificate.validTo) <= Date.now()) {
     throw new UserError(`${file} expired on ${certificate.validTo}: create a CA in another --dir`)

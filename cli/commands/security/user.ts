@@ -6,6 +6,7 @@ import { UserError } from '../../../base/errors.ts'
 import { realRandom } from '../../../base/real/random.ts'
 import { ANONYMOUS, RESERVED_NAME } from '../../../base/security/acls.ts'
 import { commandOf } from '../../../base/shell-command.ts'
+import { decodeText } from '../../../base/text.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { deleteUser, listUsers, setPassword } from '../../../libraries/client/admin/users.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
@@ -116,7 +117,7 @@ async function add(
 }
 
 function givenPassword(): string {
-  const [password = ''] = readFileSync(0, 'utf8').split(/\r?\n/)
+  const [password = ''] = decodeText(readFileSync(0), 'standard input').split(/\r?\n/)
   if (password !== '') return password
   throw new UserError('--password-stdin: the first line of standard input is empty', EXIT.usage)
 }

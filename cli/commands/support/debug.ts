@@ -10,10 +10,10 @@ import { basename } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import type { Command } from 'commander'
 import { messageOf, UserError } from '../../../base/errors.ts'
-import { textOfFile } from '../../../base/properties.ts'
 import { systemText } from '../../../base/real/system-text.ts'
+import { decodeLoosely } from '../../../base/text.ts'
 import { VERSION } from '../../../node/version.ts'
-import { httpUrlOf } from '../../client/http-address.ts'
+import { expectOwnHttp, httpUrlOf } from '../../client/http-address.ts'
 import { HttpClient, isCertificateError, isMonitoringOnly } from '../../client/http-client.ts'
 import { commandConfigOption, EXIT } from '../../client/session.ts'
 import { print, printStatus } from '../../output.ts'
@@ -70,6 +70,7 @@ export function addDebugCommands(program: Command): void {
       'Log files to include (the last 2 MiB of each), with secrets redacted',
     )
     .option('--file <path>', 'Path of the archive (default: odradek-bundle-TIME.tar.gz)')
+    .hook('preAction', expectOwnHttp)
     .action(bundle)
 }
 
@@ -188,7 +189,8 @@ function nameOf(kind: string, at: number, path: string): string {
 
 function readable(path: string, read: (path: string) => Buffer): string {
   try {
-    return textOfFile(read(path))
+    // A bundle must be able to show the file that a node rejects.
+    return decodeLoosely(read(path))
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     throw new UserError(`cannot read ${path} (${code}); omit it or fix the error`, 2, {

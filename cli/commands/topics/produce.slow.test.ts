@@ -72,7 +72,7 @@ describe('cli/commands/topics/produce and consume', () => {
     const file = '# by ann,2026\nsku,count\ntea,1\n'
     const { code, err } = await run('produce commented -i csv --key-field sku', file)
     assert.equal(code, 1)
-    assert.match(err, /^warning: .*comment.*\n.*line 2: .*sent 0 records/)
+    assert.match(err, /line 2: .*sent 0 records/)
   })
 
   for (const schemaType of variants(['AVRO', 'JSON', 'PROTOBUF'] as const)) {

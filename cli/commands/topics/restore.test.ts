@@ -1,11 +1,15 @@
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { PROGRAM } from '../../../base/testing/program.ts'
 import { skip } from '../../../base/testing/skip.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { Fetcher } from '../../../libraries/client/fetcher.ts'
+import { Producer } from '../../../libraries/client/producer.ts'
 import { encodeMarker } from '../../../storage/log/producers/transaction-index.ts'
 import { startCluster } from '../../../testing/cluster.ts'
 import { withCluster } from '../../client/session.ts'
@@ -55,6 +59,26 @@ describe('cli/commands/topics/restore', () => {
       summaryOf(folder, target),
       /^orders:0: 3 records, offsets 10 to 13, 2023-11-14T22:/,
     )
+  })
+
+  it('appends without the Read permission only with --force', async () => {
+    const security = {
+      'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+      'allow.everyone.if.no.acl.found': true,
+    }
+    await using nodes = await startCluster({
+      ...FOREVER,
+      settings: { ...FOREVER.settings, ...security },
+    })
+    const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }
+    await withCluster(options, async (cluster) => {
+      const records = Array(11).fill({ value: RECORD.value, partition: 0 })
+      await new Producer(cluster).send('orders', records)
+      const acl = 'acl allow write describe-configs --everybody --topic orders -b'.split(' ')
+      await promisify(execFile)(process.execPath, [PROGRAM, ...acl, nodes.bootstrap])
+      await assert.rejects(restore(cluster, folder, target), /Read permission.*--force/)
+      await restore(cluster, folder, target, { force: true })
+    })
   })
 
   it('reads the same batches in every pass while a node appends to the directory', () => {

@@ -1,10 +1,11 @@
 /** odradek schema: lists, shows, registers, checks, deletes and imports schemas. */
+
 import { readFileSync } from 'node:fs'
 import { extname } from 'node:path'
 import { type Command, Option } from 'commander'
 import { messageOf, UserError } from '../../../base/errors.ts'
+import { decodeText } from '../../../base/text.ts'
 import { LEVELS } from '../../../kafka/registry/records.ts'
-import { schemaFileText } from '../../../libraries/schemas/file-text.ts'
 import type { RestClient } from '../../../libraries/schemas/rest-client.ts'
 import { subjectPath } from '../../../libraries/schemas/rest-client.ts'
 import type { SchemaBody, VersionBody } from '../../../libraries/schemas/rest-types.ts'
@@ -114,8 +115,9 @@ function schemaIn(file: string, { reference = [] }: FileOptions): SchemaBody {
   }
   const references = reference.map(referenceOf)
   try {
-    return { schemaType, references, schema: schemaFileText(readFileSync(file)) }
+    return { schemaType, references, schema: decodeText(readFileSync(file), file) }
   } catch (error) {
+    if (error instanceof UserError) throw error
     throw new UserError(`cannot read ${file}: ${messageOf(error)}`)
   }
 }

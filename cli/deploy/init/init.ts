@@ -2,6 +2,7 @@
  * odradek cluster init: writes the settings, certificates and passwords of a secure cluster
  * (docs/operate/deploy.md). It validates everything before it writes the first file.
  */
+
 import { chmodSync, existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Command } from 'commander'
@@ -9,6 +10,7 @@ import { hostPort } from '../../../base/address.ts'
 import { UserError } from '../../../base/errors.ts'
 import { realRandom } from '../../../base/real/random.ts'
 import { commandOf } from '../../../base/shell-command.ts'
+import { decodeText } from '../../../base/text.ts'
 import { newUuid } from '../../../kafka/metadata/identity/meta-properties.ts'
 import { EXIT } from '../../client/session.ts'
 import {
@@ -263,5 +265,9 @@ function report(dir: string, { known, named, changed }: Outcome): void {
   printStatus(`keep ${dir}, whose CA you need to renew the certificates and to add nodes`)
 }
 
-const read = (file: string): string => onFile(file, () => readFileSync(file, 'utf8'))
+const read = (file: string): string =>
+  decodeText(
+    onFile(file, () => readFileSync(file)),
+    file,
+  )
 const usage = (message: string) => new UserError(message, EXIT.usage)

@@ -8,6 +8,7 @@
 import { parentOf } from '../../../base/directories.ts'
 import type { Disk } from '../../../base/disk.ts'
 import { UserError } from '../../../base/errors.ts'
+import { decodeLoosely } from '../../../base/text.ts'
 import {
   LAST_RUN,
   PARTITION_METADATA,
@@ -205,6 +206,6 @@ function partitionsIn(disk: Disk, directory: string): string[] {
 }
 
 function propertyOf(disk: Disk, directory: string, name: string): string | undefined {
-  const text = disk.readFile(`${directory}/${META_PROPERTIES}`).toString('utf8')
+  const text = decodeLoosely(disk.readFile(`${directory}/${META_PROPERTIES}`))
   return parseProperties(text).find((property) => property.name === name)?.value
 }

@@ -3,12 +3,14 @@
  * written at the first start in Kafka's format (version 1). A directory of another node or cluster
  * is rejected before anything in it is modified.
  */
+
 import { assert } from '../../../base/assert.ts'
 import { crc32c } from '../../../base/crc32c.ts'
 import { makeDurably } from '../../../base/directories.ts'
 import type { Disk, DiskLock } from '../../../base/disk.ts'
 import { UserError } from '../../../base/errors.ts'
 import type { Random } from '../../../base/random.ts'
+import { decodeLoosely } from '../../../base/text.ts'
 import { parseProperties } from '../../config/properties.ts'
 
 export interface MetaProperties {
@@ -47,7 +49,7 @@ export function readMetaProperties(disk: Disk, directory: string): MetaPropertie
   const reject = (why: string): never => {
     throw new UserError(`${path} ${why}: use another directory, or restore the file`)
   }
-  const text = disk.readFile(path).toString('utf8')
+  const text = decodeLoosely(disk.readFile(path))
   const origin = originOf(text)
   if (origin === 'corrupt') {
     throw new UserError(
@@ -74,7 +76,7 @@ export function readMetaProperties(disk: Disk, directory: string): MetaPropertie
 
 /** True if `meta.properties` has no checksum: Kafka's tools or an operator wrote it. */
 export function isOfKafka(disk: Disk, directory: string): boolean {
-  return originOf(disk.readFile(`${directory}/${META_PROPERTIES}`).toString('utf8')) === 'kafka'
+  return originOf(decodeLoosely(disk.readFile(`${directory}/${META_PROPERTIES}`))) === 'kafka'
 }
 
 /**

@@ -1,5 +1,4 @@
 /** The connection settings of an application: bootstrap servers, TLS and SASL credentials. */
-import { readFileSync } from 'node:fs'
 import { UserError } from '../../../base/errors.ts'
 import { checkOptionNames, type OptionNames } from '../../../base/option-names.ts'
 import { realClock } from '../../../base/real/clock.ts'
@@ -12,7 +11,7 @@ import { awaitBrokers } from '../bootstrap.ts'
 import { Cluster } from '../cluster.ts'
 import type { SaslCredentials } from '../connection.ts'
 import { persist } from '../retry.ts'
-import { type ClientConfig, readConfigFile } from './config-file.ts'
+import { type ClientConfig, readConfigFile, textOf } from './config-file.ts'
 import type { ConnectionOptions, Login, OAuthLogin } from './connection-options.ts'
 import { durationMs } from './duration.ts'
 import { trustOf } from './tls.ts'
@@ -119,8 +118,7 @@ function clientLoginOf(login: CheckedLogin | OAuthLogin, timeoutMs: number): Sas
     const { delegationToken: isToken, ...rest } = login
     return { ...rest, isToken, random: realRandom }
   }
-  const readText = (path: string) => readFileSync(path, 'utf8')
-  const token = tokenSupplier(login, { clock: realClock, fetch, readText, timeoutMs })
+  const token = tokenSupplier(login, { clock: realClock, fetch, readText: textOf, timeoutMs })
   return { mechanism: login.mechanism, token, extensions: login.extensions }
 }
 

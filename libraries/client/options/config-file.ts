@@ -2,12 +2,13 @@
  * Reads a Kafka client properties file, for the option `configFile` and for --command-config.
  * Errors are UserErrors, whose messages never include a password.
  */
+
 import { readFileSync } from 'node:fs'
 import type { RequestOptions } from 'node:https'
 import { fileURLToPath } from 'node:url'
 import { messageOf, UserError } from '../../../base/errors.ts'
 import { asTrustAnchors, normalizePem } from '../../../base/pem.ts'
-import { propertiesIn, type SettingNames, textOfFile } from '../../../base/properties.ts'
+import { propertiesIn, type SettingNames } from '../../../base/properties.ts'
 import { whyUnusable } from '../../../base/real/tls.ts'
 import { clientIdentity } from '../../../base/security/client-identity.ts'
 import type { ClientSecurity } from '../../../base/security/client-security.ts'
@@ -15,6 +16,7 @@ import { checkKeysUrl } from '../../../base/security/issuer-keys.ts'
 import { parseJaas } from '../../../base/security/jaas.ts'
 import { KeyStoreError, readKeyStore } from '../../../base/security/key-store.ts'
 import { isMechanism, MECHANISMS } from '../../../base/security/mechanisms.ts'
+import { decodeText } from '../../../base/text.ts'
 
 export type Security = ClientSecurity<{ readonly tokenFile: string }>
 
@@ -64,7 +66,7 @@ export function httpsOptionsOf({ trust }: Security): RequestOptions {
 type Properties = ReadonlyMap<string, string>
 
 function settingsIn(file: string): Properties {
-  const properties = propertiesIn(textOfFile(bytesOf(file)), NAMES)
+  const properties = propertiesIn(textOf(file), NAMES)
   for (const { name, value, line } of properties) {
     // A later error would quote the value.
     const secret = NAMES.isSecret(name) ? undefined : SECRET_ASSIGNMENT.exec(value)?.[1]
@@ -169,7 +171,7 @@ function jaasOptionsIn(file: string, settings: Properties): Properties {
   return parseJaas(`${file}: sasl.jaas.config`, isUnterminated ? `${text};` : text).options
 }
 
-export const textOf = (path: string): string => bytesOf(path).toString('utf8')
+export const textOf = (path: string): string => decodeText(bytesOf(path), path)
 
 function bytesOf(path: string): Buffer {
   try {

@@ -1,10 +1,12 @@
 /** Validates the option `tls`. Throws UserError. */
+
 import { messageOf, UserError } from '../../../base/errors.ts'
 import { checkOptionNames, type OptionNames } from '../../../base/option-names.ts'
 import { secureContextOf } from '../../../base/real/tls.ts'
 import type { TlsTrust } from '../../../base/real/tls-trust.ts'
 import { clientIdentity } from '../../../base/security/client-identity.ts'
 import { KeyStoreError } from '../../../base/security/key-store.ts'
+import { decodeLoosely } from '../../../base/text.ts'
 import type { ConnectionOptions, TlsOptions } from './connection-options.ts'
 import { callback, checkFlags, text } from './values.ts'
 
@@ -82,6 +84,6 @@ function identityOf({ cert, key, passphrase }: TlsOptions): TlsTrust['identity']
 function pemOf(value: unknown): string {
   return [value]
     .flat()
-    .map((one) => (one instanceof Uint8Array ? Buffer.from(one) : one))
+    .map((one) => (one instanceof Uint8Array ? decodeLoosely(one) : one))
     .join('\n')
 }
