@@ -5,9 +5,14 @@ import { httpTransport, isHttpUrl } from '../../libraries/schemas/http-transport
 import { RestClient } from '../../libraries/schemas/rest-client.ts'
 import { RegistryError, type Transport, UNAVAILABLE } from '../../libraries/schemas/rest-types.ts'
 import { InvalidSchemaError, MAP_ENTRIES } from '../../libraries/schemas/schema.ts'
-import { accessOf } from './client-properties.ts'
 import { HttpClient } from './http-client.ts'
-import { DEFAULT_BOOTSTRAP, EXIT, type SharedOptions, withCluster } from './session.ts'
+import {
+  DEFAULT_BOOTSTRAP,
+  EXIT,
+  namedBrokers,
+  type SharedOptions,
+  withCluster,
+} from './session.ts'
 
 /** The three nodes of `odradek dev`. */
 export const DEFAULT_URLS = 'http://127.0.0.1:8081,http://127.0.0.1:8181,http://127.0.0.1:8281'
@@ -61,12 +66,6 @@ export async function withRegistry<T>(
   } catch (cause) {
     throw userErrorOf(cause)
   }
-}
-
-/** Returns the brokers that the user has named, if any. */
-function namedBrokers({ bootstrap, commandConfig }: Target): string | undefined {
-  const isNamed = bootstrap !== undefined && bootstrap !== DEFAULT_BOOTSTRAP
-  return isNamed ? bootstrap : accessOf(commandConfig).brokers
 }
 
 function clusterIdOf(options: Target) {

@@ -115,6 +115,12 @@ export async function withAnyCluster<T>(options: SharedOptions, work: Work<T>): 
   }
 }
 
+/** Returns the brokers that the user has named, with an option, a variable or a file. */
+export function namedBrokers({ bootstrap, commandConfig }: Partial<SharedOptions>) {
+  const isNamed = bootstrap !== undefined && bootstrap !== DEFAULT_BOOTSTRAP
+  return isNamed ? bootstrap : accessOf(commandConfig).brokers
+}
+
 /** Parses a comma-separated list of broker addresses. Throws UserError. */
 export function addressesOf(bootstrap: string, name = '--bootstrap'): string[] {
   const addresses = bootstrap.split(',').map((address) => address.trim())

@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import type { ThroughputOfCluster } from '../../../node/health/samples/cluster-throughput.ts'
 import type { PartitionRate } from '../../../node/health/samples/throughput.ts'
-import { httpUrlOf } from '../../client/http-address.ts'
+import { expectOwnHttp, httpUrlOf } from '../../client/http-address.ts'
 import { HttpClient, isMonitoringOnly } from '../../client/http-client.ts'
 import { commandConfigOption, EXIT, wholeNumber } from '../../client/session.ts'
 import { type Format, formatOf, print, printRows, printStatus } from '../../output.ts'
@@ -40,6 +40,7 @@ export function addTopCommand(program: Command): void {
     .option('-n, --lines <n>', 'Number of partitions to show', '20')
     .option('-o, --output <format>', 'Output format: text, wide, json, yaml or ndjson', 'text')
     .option('--once', 'Print once and exit (the default unless text is printed to a terminal)')
+    .hook('preAction', expectOwnHttp)
     .action(top)
 }
 

@@ -34,6 +34,7 @@ import {
   commandConfigOption,
   DEFAULT_BOOTSTRAP,
   EXIT,
+  namedBrokers,
   rejectedCertificate,
   timeoutOf,
   withAnyCluster,
@@ -100,9 +101,11 @@ export function addDoctorCommand(program: Command): void {
 }
 
 async function doctor(file: string | undefined, given: DoctorOptions): Promise<void> {
+  const bootstrap = file === undefined ? namedBrokers(given) : undefined
   // Loading the settings may change the working directory.
   const options = {
     ...given,
+    ...(bootstrap && { bootstrap }),
     ...(given.commandConfig && { commandConfig: resolve(given.commandConfig) }),
   }
   const unit = file === undefined ? undefined : unitOf(file)
