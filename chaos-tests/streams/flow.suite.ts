@@ -99,7 +99,7 @@ describe('operators on a cluster', () => {
       }
     }
     await untilSum(1)
-    assert.match((await run('list')).out, /^spend +EMPTY +0 +3$/im)
+    assert.match((await run('list')).out, /^spend +EMPTY +0 +4$/im)
     const described = (await run('describe spend')).out
     assert.match(described, /^spend-spend-1m-changelog +keeps +1 +-$/m)
     assert.match(described, /^orders +reads +1 +0$/m)

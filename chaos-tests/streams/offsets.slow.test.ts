@@ -32,8 +32,6 @@ class Stage {
   readonly requests
   /** The number of records that have been written for each key. */
   total = 0
-  /** How long a program runs before its sums are compared. */
-  settleMs = 2000
   #starts = 0
 
   constructor(site: Site) {
@@ -56,7 +54,7 @@ class Stage {
   async expect(program: ReturnType<typeof meter>, total = this.total): Promise<void> {
     const name = `host-${this.#starts++}`
     const run = await this.site.start(name, () => program)
-    await this.site.runFor(this.settleMs)
+    await this.site.runFor(2000)
     const { sums } = run.queries.storesOf(program.made)
     for (const key of KEYS) assert.equal(await sums.get(key), total)
     await this.site.stop(name)
@@ -71,8 +69,8 @@ class Stage {
   }
 
   /** Commits an offset without metadata or checks, as Kafka's tools do. */
-  setOffset(partition: number, next: number, metadata = ''): Promise<void> {
-    const step = { topic: 'usage', partition, next, metadata, current: null, start: 0, end: next }
+  setOffset(partition: number, next: number, metadata = '', name = 'usage'): Promise<void> {
+    const step = { topic: name, partition, next, metadata, current: null, start: 0, end: next }
     return this.ask(applyWholeReset(this.requests, GROUP, [step]))
   }
 
@@ -250,17 +248,42 @@ describe('the state and the offsets of a stream application', () => {
       }))
   }
 
-  it('are not reset if the application writes a topic that it reads', () =>
-    play('loop', 1, async (stage) => {
-      const looping = app('meter', (t) => {
-        t.stream(usage).to(out)
-        t.stream(out).count('counts')
-      })
-      await stage.write(1)
-      await stage.site.start('a', () => looping)
-      await stage.site.runFor(3000)
-      await stage.site.stop('a')
-      await assert.rejects(stage.checkReset(), /writes and reads out/)
+  for (const isDeclared of [true, false]) {
+    it(`are not reset if the program writes a topic that it reads, with ${isDeclared ? 'to' : 'send'}`, () =>
+      play('loop', 1, async (stage) => {
+        const looping = app('meter', (t) => {
+          const read = t.stream(usage)
+          read.count('counts')
+          if (isDeclared)
+            read
+              .filter((n) => n === 1)
+              .map(() => 2)
+              .to(usage)
+          else read.each('again', {}, (n, { key, send }) => void (n === 1 && send(usage, key, 2)))
+        })
+        await stage.write(1)
+        await stage.site.start('a', () => looping)
+        assert.equal((await stage.site.read('usage', 16)).length, 16)
+        await stage.site.stop('a')
+        await assert.rejects(stage.checkReset(), /writes and reads usage/)
+      }))
+  }
+
+  it('do not skip the records of a repartition topic', () =>
+    play('skip', 1, async (stage) => {
+      const { site, admin } = stage
+      await stage.write(5)
+      await site.start('a', () => meter(true), 1000)
+      await site.runFor(500)
+      await site.stop('a')
+      const toEnd = () => stage.ask(admin.resetOffsets('meter', { to: 'latest' }))
+      await assert.rejects(toEnd(), /meter-by-key-repartition is an internal topic/)
+      await stage.setOffset(0, 40, '', 'meter-by-key-repartition')
+      await stage.expectStop(meter(true), /would lose records/)
+      await stage.resume()
+      await stage.expect(meter(true))
+      const configs = await stage.ask(admin.describeConfigs({ topic: 'meter-__offsets-changelog' }))
+      assert.equal(configs['segment.bytes']!.value, String(4 * 1024 * 1024))
     }))
 
   it('keep an input from gaining partitions, unless the program begins with keyBy', () =>

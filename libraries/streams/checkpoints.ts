@@ -14,6 +14,7 @@ import {
   CHOSEN,
   type Checkpoint,
   conflict,
+  isRepartitionTopic,
   reprocessAdvice,
   TRUNCATED,
 } from '../client/admin/stream-apps.ts'
@@ -153,18 +154,27 @@ export class Checkpoints {
       // A mirror can renumber the records, and a backup can fall within an at-least-once commit.
       const isExact = !isCopy && transactionalIdIn(checkpoint.metadata) !== ''
       if (offset >= checkpoint.offset || !isExact) return found
-    } else if (offset >= checkpoint.offset) {
+    } else if (
+      offset === checkpoint.offset ||
+      (offset > checkpoint.offset && this.#maySkip(found))
+    ) {
       return { ...found, metadata: checkpoint.metadata }
     } else if (found.metadata === TRUNCATED) {
       return { ...found, metadata: withoutProcessed(checkpoint) }
     }
     const { name } = this.#app
+    const effect = offset > checkpoint.offset ? 'lose records' : 'count records twice'
     const has = offset === -1 ? 'has no offset there' : `is at offset ${offset}`
     throw conflict(
       `the state of ${name} includes ${topic}-${partition} up to offset ${checkpoint.offset}, ` +
-        `but its group ${has}, so it would count records twice. To continue where it stopped, ` +
+        `but its group ${has}, so it would ${effect}. To continue where it stopped, ` +
         `run \`${commandOf('npx odradek streams resume', [name])}\`. ${reprocessAdvice(name)}`,
     )
+  }
+
+  /** The state needs every record of a repartition topic, unless retention has deleted it. */
+  #maySkip({ topic, metadata }: Found): boolean {
+    return metadata === CHOSEN || !isRepartitionTopic(this.#app.name, topic)
   }
 
   /** Handles a topic that was recreated or restored without the application's own topics. */

@@ -193,6 +193,11 @@ export class CommitLoop {
     const results = this.#results
     if (results === undefined) return true
     const { outputs, positions, ends } = results
+    const written = this.#run.topology.firstWritten(outputs)
+    if (written !== undefined) {
+      await this.#run.withRetries(() => this.#run.topology.noteWritten(written))
+      return false
+    }
     const startedMs = cluster.clock.monotonicMs()
     this.#holdFunctions()
     const slow = cluster.clock.after(LOGGED_COMMIT_MS, () => this.#logSlowCommit(outputs))

@@ -68,7 +68,7 @@ async function create(
     if (!hasCode(error, DENIED)) throw error
     // Without the Describe ACL, this throws, because the topic may exist.
     if (await topicExists(cluster, name)) return false
-    const flags = ['--partitions', partitions, ...flagsOf(configs)]
+    const flags = ['--partitions', partitions, ...flagsOf({ ...optional, ...configs })]
     throw new UserError(
       `the internal topic ${name} does not exist, and the application may not create it. ` +
         `Grant it the Create ACL, or run: ${commandOf('npx odradek topic create', [name], flags)}`,

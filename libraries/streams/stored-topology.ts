@@ -3,7 +3,7 @@ import { bytesOf } from '../../base/byte-text.ts'
 import { TOPIC_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
 import { ZERO_UUID } from '../../base/wire/schema.ts'
 import { topicExists } from '../client/admin/setup.ts'
-import { conflict, reprocessAdvice } from '../client/admin/stream-apps.ts'
+import { conflict, isRepartitionTopic, reprocessAdvice } from '../client/admin/stream-apps.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { hasCode } from '../client/errors.ts'
 import { Producer } from '../client/producer.ts'
@@ -13,7 +13,7 @@ import { isDeclared } from './graph/dataflow.ts'
 import { type Definition, hasState, inputsOf, isPinned, startAtOf } from './graph/definition.ts'
 import { internalTopicsOf } from './graph/topics.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
-import type { Position, TopicPartition } from './partition.ts'
+import type { Output, Position, TopicPartition } from './partition.ts'
 import { committedPositions } from './predecessors.ts'
 import { checkFunctions } from './release-check.ts'
 import { stateFetcher, TopicChangelog } from './state/changelog.ts'
@@ -38,8 +38,9 @@ const KEY = 'topology'
 /** The checkpoint topic is described like a store, by which commands find it. */
 const CHECKPOINTS = '__offsets'
 const CHECKPOINT_STORE = { form: 'checkpoints', keys: '' }
+/** `odradek streams reset` needs to know the inputs that the application writes itself. */
+const writesKeyOf = (topic: string): string => `writes ${topic}`
 const idKeyOf = (topic: string): string => `id ${topic}`
-const REPARTITION = /-(repartition|subscription-(registration|response)-topic)$/
 const startIdOf = (topic: string): string => `${topic} start`
 
 export class StoredTopology {
@@ -53,6 +54,8 @@ export class StoredTopology {
   readonly #notes = new Map<string, string>()
   #isConfirmed = false
   #isPrepared = false
+  /** The input topics to which the application is not known to write. */
+  readonly #unwritten = new Set<string>()
   #followers: readonly string[] = []
 
   constructor(cluster: Cluster, app: Definition) {
@@ -199,14 +202,24 @@ export class StoredTopology {
       const id = this.#cluster.known(topic)?.id ?? ZERO_UUID
       if (id !== ZERO_UUID) this.#notes.set(idKeyOf(topic), id)
     }
-    // `odradek streams reset` needs the inputs that the application writes itself.
     const nodes = app.parts.flatMap((part) => part.nodes)
     for (const topic of inputsOf(app)) {
-      const isWritten = !this.#isOwn(topic) && nodes.some((node) => isDeclared(node, topic))
-      if (isWritten) this.#notes.set(`writes ${topic}`, '')
+      if (this.#isOwn(topic)) continue
+      if (nodes.some((node) => isDeclared(node, topic))) this.#notes.set(writesKeyOf(topic), '')
+      else if (!this.#stored.has(writesKeyOf(topic))) this.#unwritten.add(topic)
     }
     this.#isConfirmed = true
     await this.#writeNotes()
+  }
+
+  /** Returns an input topic that these outputs are the first to write to. */
+  firstWritten(outputs: readonly Output[]): string | undefined {
+    return outputs.find(({ topic }) => this.#unwritten.has(topic))?.topic
+  }
+
+  async noteWritten(topic: string): Promise<void> {
+    await this.note(writesKeyOf(topic), '')
+    this.#unwritten.delete(topic)
   }
 
   /** Returns a fact that is stored beside the description, where other releases leave it alone. */
@@ -268,7 +281,7 @@ export class StoredTopology {
     const source = this.#app.parts
       .flatMap(({ sources }) => sources)
       .find((node) => node.source!.topic.name === topic)?.source
-    return source?.isOwn ?? (topic.startsWith(`${this.#app.name}-`) && REPARTITION.test(topic))
+    return source?.isOwn ?? isRepartitionTopic(this.#app.name, topic)
   }
 
   async #exists(topic: string): Promise<boolean> {

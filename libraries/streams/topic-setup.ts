@@ -13,8 +13,11 @@ import { hasHiddenSettings } from './topic-setting.ts'
 /** Kafka's default limit on a request, so that it is not below the broker's limit on a record. */
 const ANY_SIZE = { 'max.message.bytes': String(100 * 1024 * 1024) }
 
-/** Every start reads the checkpoints, and compaction skips the segment that is being written. */
-const SMALL_SEGMENTS = { 'segment.bytes': String(4 * 1024 * 1024) }
+/**
+ * Every start reads the checkpoints. Compaction skips the segment that is being written, and keeps
+ * the marker of each transaction for `delete.retention.ms`.
+ */
+const KEPT_SHORT = { 'segment.bytes': String(4 * 1024 * 1024), 'delete.retention.ms': '3600000' }
 
 /** Checks and creates the application's topics. Throws UserError, KafkaError or ClientError. */
 export async function prepareTopics(
@@ -49,7 +52,7 @@ export async function prepareTopics(
   if (!hasState(app)) return
   const name = app.name + CHECKPOINTS_SUFFIX
   const own = { name, partitions: 1, configs: { 'cleanup.policy': 'compact' } }
-  await prepareInternalTopic(cluster, own, SMALL_SEGMENTS)
+  await prepareInternalTopic(cluster, own, KEPT_SHORT)
   await partitionsOfMade(cluster, name)
 }
 

@@ -8,6 +8,7 @@ import {
   CHECKPOINTS_SUFFIX,
   type Checkpoint,
   conflict,
+  isRepartitionTopic,
   TOPOLOGY_SUFFIX,
 } from '../../../libraries/client/admin/stream-apps.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
@@ -58,7 +59,7 @@ async function lossOf(cluster: Cluster, topic: string, isRows: boolean) {
     : undefined
 }
 
-/** Returns the steps that bring the missing and rewound offsets back to their checkpoints. */
+/** Returns the steps that bring the offsets that do not fit the state back to their checkpoints. */
 export async function planResume(cluster: Cluster, app: string): Promise<ResetStep[]> {
   const topic = app + CHECKPOINTS_SUFFIX
   const stored = (await topicExists(cluster, topic))
@@ -75,7 +76,8 @@ export async function planResume(cluster: Cluster, app: string): Promise<ResetSt
   for (const [key, { offset: next, metadata, ...ids }] of checkpoints) {
     const [input, partition] = key.split('/') as [string, string]
     const current = committed.get(key) ?? -1
-    if (current >= next || !(await topicExists(cluster, input))) continue
+    const isSkipped = current > next && ids.ownId === ownId && isRepartitionTopic(app, input)
+    if ((current >= next && !isSkipped) || !(await topicExists(cluster, input))) continue
     // The offsets of a topic that has been replaced say nothing about the new one.
     if (ids.ownId === ownId && ids.inputId !== (await cluster.topic(input)).id) continue
     const place = { topic: input, partition: Number(partition) }

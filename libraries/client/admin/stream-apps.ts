@@ -15,6 +15,7 @@ import { type AdminRequests, ask } from './requests.ts'
 
 export const TOPOLOGY_SUFFIX = '-__topology-changelog'
 export const CHECKPOINTS_SUFFIX = '-__offsets-changelog'
+const REPARTITION = /-(repartition|subscription-(registration|response)-topic)$/
 /** The metadata of an offset that has passed `checkedMoves`. */
 export const CHOSEN = 'chosen'
 /** Replaces `CHOSEN` if the offset was past the end of its partition, and has moved to that end. */
@@ -35,10 +36,15 @@ interface Move {
   readonly partition: number
   readonly current: number | null
   readonly next: number
+  readonly start: number
   readonly end: number
 }
 
 export const conflict = (text: string): UserError => new UserError(text, 1, { code: 'conflict' })
+
+export function isRepartitionTopic(app: string, topic: string): boolean {
+  return topic.startsWith(`${app}-`) && REPARTITION.test(topic)
+}
 
 export function reprocessAdvice(app: string): string {
   return (
@@ -73,7 +79,7 @@ async function hasStreamState(requests: AdminRequests, group: string): Promise<b
 
 /**
  * Returns the moves of a group's offsets, each with the metadata to commit. Throws UserError if an
- * application with state would process a record again.
+ * application with state would process a record again, or skip an internal one.
  */
 export async function checkedMoves<M extends Move>(
   requests: AdminRequests,
@@ -82,7 +88,13 @@ export async function checkedMoves<M extends Move>(
 ): Promise<M[]> {
   if (!(await hasStreamState(requests, group))) return moves
   return moves.map((move) => {
-    const { topic, partition, current, next, end } = move
+    const { topic, partition, current, next, start, end } = move
+    if (isRepartitionTopic(group, topic) && current !== null && next > Math.max(current, start)) {
+      throw conflict(
+        `${topic} is an internal topic of the stream application ${group}, whose state needs all ` +
+          'its records; name the input topics whose records you want to skip',
+      )
+    }
     if (next >= (current ?? 0)) return { ...move, metadata: CHOSEN }
     if (next === end) return { ...move, metadata: TRUNCATED }
     throw conflict(
@@ -101,7 +113,8 @@ export async function checkCanGrow(requests: AdminRequests, topic: string): Prom
     throw conflict(
       `the stream application ${app} keeps its state by the partitions of ${topic}, and would ` +
         `stop if their number changed. ${growthAdvice(app)}. Then run ` +
-        `\`${commandOf('npx odradek streams delete', [app])}\`, and add the partitions`,
+        `\`${commandOf('npx odradek streams delete', [app])}\`, and add the partitions. If it no ` +
+        `longer reads the topic, run \`${commandOf('npx odradek group delete', [app], ['--topic', topic])}\``,
     )
   }
 }
