@@ -12,6 +12,7 @@ import { applyWholeReset } from '../../libraries/client/admin/offsets.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { type App, app, json, string, topic } from '../../libraries/streams/app.ts'
+import type { Run } from '../../libraries/streams/run.ts'
 import { Site } from './backlog/site.ts'
 
 const numbers = (name: string) => topic(name, { key: string, value: json<number>() })
@@ -32,6 +33,7 @@ class Stage {
   readonly requests
   /** The number of records that have been written for each key. */
   total = 0
+  lastRun: Run | undefined
   #starts = 0
 
   constructor(site: Site) {
@@ -54,6 +56,7 @@ class Stage {
   async expect(program: ReturnType<typeof meter>, total = this.total): Promise<void> {
     const name = `host-${this.#starts++}`
     const run = await this.site.start(name, () => program)
+    this.lastRun = run
     await this.site.runFor(2000)
     const { sums } = run.queries.storesOf(program.made)
     for (const key of KEYS) assert.equal(await sums.get(key), total)
@@ -141,17 +144,31 @@ describe('the state and the offsets of a stream application', () => {
       await stage.expectStop(meter(), /up to offset 40, but its group is at offset 16/)
     }))
 
-  it('are compared without checkpoints, if the group has no offsets at all', () =>
-    play('none', 1, async (stage) => {
-      await stage.write(5)
-      await stage.expect(meter())
-      await stage.ask(stage.admin.deleteTopics(['meter-__offsets-changelog']))
-      await stage.ask(stage.admin.deleteGroups(['meter']))
-      await stage.expectStop(meter(), /has state in meter-sums-changelog/)
-      await stage.ask(stage.admin.resetOffsets('meter', { topic: 'usage', to: 'latest' }))
-      await stage.write(1)
-      await stage.expect(meter())
-    }))
+  for (const guarantee of ['exactly-once', 'at-least-once'] as const) {
+    it(`are compared after a release that wrote no checkpoints, with ${guarantee}`, () =>
+      play('none', 1, async (stage) => {
+        const { site, admin } = stage
+        const forget = async () => {
+          await stage.ask(admin.deleteTopics(['meter-__offsets-changelog']))
+          const { topology: stored } = stage.lastRun!.topology
+          const topology = { ...stored, __offsets: { ...stored['__offsets'], isRemoved: true } }
+          await site.write('meter-__topology-changelog', [{ key: 'topology', value: topology }])
+        }
+        site.guarantee = guarantee
+        await stage.write(5)
+        await stage.expect(meter(true))
+        await forget()
+        await stage.expect(meter(true))
+        await forget()
+        await stage.setOffset(0, 8)
+        await stage.expectStop(meter(true), /has state in meter-sums-changelog/)
+        await stage.ask(deleteOffsets(stage.requests, 'meter', 'usage', 1))
+        await stage.expectStop(meter(true), /has state in meter-sums-changelog/)
+        await stage.ask(admin.resetOffsets('meter', { topic: 'usage', to: 'latest' }))
+        await stage.write(1)
+        await stage.expect(meter(true))
+      }))
+  }
 
   it('are not rewound by the admin client, unless there is no state', () =>
     play('rewind', 1, async (stage) => {
@@ -249,7 +266,7 @@ describe('the state and the offsets of a stream application', () => {
   }
 
   for (const isDeclared of [true, false]) {
-    it(`are not reset if the program writes a topic that it reads, with ${isDeclared ? 'to' : 'send'}`, () =>
+    it(`are not reset if the program writes its input with ${isDeclared ? 'to' : 'send'}`, () =>
       play('loop', 1, async (stage) => {
         const looping = app('meter', (t) => {
           const read = t.stream(usage)

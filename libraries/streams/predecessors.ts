@@ -9,8 +9,16 @@ import type { Position } from './partition.ts'
 
 const COORDINATOR_WAIT_MS = 60_000
 
+export interface GroupPosition extends Position {
+  /** False if a tool or the coordinator has set the offset. */
+  readonly hasMetadata: boolean
+}
+
 /** Returns all the positions of the group, without waiting for open transactions. */
-export async function committedPositions(cluster: Cluster, app: Definition): Promise<Position[]> {
+export async function committedPositions(
+  cluster: Cluster,
+  app: Definition,
+): Promise<GroupPosition[]> {
   const options = { requireStable: false, timeoutMs: cluster.options.timeoutMs }
   const topics = await persist(
     cluster,
@@ -23,7 +31,13 @@ export async function committedPositions(cluster: Cluster, app: Definition): Pro
   return topics.flatMap(({ name: topic, partitions }) => {
     const committed = partitions.filter(({ committedOffset }) => committedOffset >= 0)
     return committed.map(({ partitionIndex: partition, committedOffset: offset, metadata }) => {
-      return { topic, partition, offset, ...progressIn(metadata ?? '') }
+      return {
+        topic,
+        partition,
+        offset,
+        hasMetadata: Boolean(metadata),
+        ...progressIn(metadata ?? ''),
+      }
     })
   })
 }

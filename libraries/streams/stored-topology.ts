@@ -14,7 +14,7 @@ import { type Definition, hasState, inputsOf, isPinned, startAtOf } from './grap
 import { internalTopicsOf } from './graph/topics.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
 import type { Output, Position, TopicPartition } from './partition.ts'
-import { committedPositions } from './predecessors.ts'
+import { committedPositions, type GroupPosition } from './predecessors.ts'
 import { checkFunctions } from './release-check.ts'
 import { stateFetcher, TopicChangelog } from './state/changelog.ts'
 import type { SchemaWaiter } from './stores/schema-codecs.ts'
@@ -120,15 +120,19 @@ export class StoredTopology {
     const positions = await committedPositions(cluster, app)
     const inputs = inputsOf(app).filter((topic) => !this.#isOwn(topic))
     checkpoints.checkPresent(positions, inputs)
-    if (positions.length > 0 || !checkpoints.isEmpty) return positions
+    // Without checkpoints, nothing tells in which direction a tool has moved the offsets.
+    const isTrusted = ({ topic, hasMetadata }: GroupPosition) => {
+      return !this.#isOwn(topic) && (hasMetadata || (hasCheckpoints && CHECKPOINTS in stored))
+    }
+    if (positions.some(isTrusted) || !checkpoints.isEmpty) return positions
     for (const { store } of app.parts.flatMap(({ stores }) => stores)) {
       if (store!.isCopy || !(await this.#hasEntries(store!.changelog))) continue
       // Another instance may have started meanwhile.
       const later = await committedPositions(cluster, app)
-      if (later.length > 0) return later
+      if (later.some(isTrusted)) return later
       throw conflict(
-        `${app.name} has state in ${store!.changelog}, but its group has no offsets, so it would ` +
-          'count records twice. If you know where it stopped, set the offsets with ' +
+        `${app.name} has state in ${store!.changelog}, but its offsets are missing or were moved, ` +
+          'so it may count records twice. If you know where it stopped, set the offsets with ' +
           `\`npx odradek group reset\`. ${reprocessAdvice(app.name)}`,
       )
     }

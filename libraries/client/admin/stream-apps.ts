@@ -110,11 +110,12 @@ export async function checkCanGrow(requests: AdminRequests, topic: string): Prom
     if (!name.endsWith(CHECKPOINTS_SUFFIX)) continue
     const app = name.slice(0, -CHECKPOINTS_SUFFIX.length)
     if (!(await isPinned(requests, app, topic))) continue
+    const remove = commandOf('npx odradek streams delete', [app])
+    const forget = commandOf('npx odradek group delete', [app], ['--topic', topic])
     throw conflict(
       `the stream application ${app} keeps its state by the partitions of ${topic}, and would ` +
-        `stop if their number changed. ${growthAdvice(app)}. Then run ` +
-        `\`${commandOf('npx odradek streams delete', [app])}\`, and add the partitions. If it no ` +
-        `longer reads the topic, run \`${commandOf('npx odradek group delete', [app], ['--topic', topic])}\``,
+        `stop if their number changed. ${growthAdvice(app)}. Then run \`${remove}\`, and add the ` +
+        `partitions. If ${app} no longer reads the topic, run \`${forget}\``,
     )
   }
 }
