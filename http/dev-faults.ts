@@ -13,8 +13,7 @@ export interface Fault {
 }
 
 export type FaultOutcome =
-  | { readonly summary: string; readonly command: string }
-  | { readonly rejection: string }
+  { readonly summary: string; readonly command: string } | { readonly rejection: string }
 
 /** Both methods return undefined if `odradek dev` does not respond. */
 export interface FaultControl {

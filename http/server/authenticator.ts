@@ -21,8 +21,7 @@ export interface AuthenticatorDeps {
 }
 
 export type Credentials =
-  | { readonly user: string; readonly password: string }
-  | { readonly token: string }
+  { readonly user: string; readonly password: string } | { readonly token: string }
 
 /** Where credentials come from. */
 export interface Origin {

@@ -12,15 +12,7 @@ export interface Validator {
 export type ParsedValue = string | number | bigint | boolean | readonly string[]
 
 export type SettingType =
-  | 'BOOLEAN'
-  | 'STRING'
-  | 'INT'
-  | 'SHORT'
-  | 'LONG'
-  | 'DOUBLE'
-  | 'LIST'
-  | 'CLASS'
-  | 'PASSWORD'
+  'BOOLEAN' | 'STRING' | 'INT' | 'SHORT' | 'LONG' | 'DOUBLE' | 'LIST' | 'CLASS' | 'PASSWORD'
 
 /** The type codes used in DescribeConfigs responses. */
 export const TYPE_CODES: Readonly<Record<SettingType, number>> = {

@@ -97,10 +97,7 @@ export interface GroupMetadataRecord {
 }
 
 export type GroupRecord =
-  | OffsetCommitRecord
-  | GroupMetadataRecord
-  | ConsumerRecord
-  | ShareGroupRecord
+  OffsetCommitRecord | GroupMetadataRecord | ConsumerRecord | ShareGroupRecord
 
 /** Returns the kind of group that a record describes. Newer kinds prefix their record types. */
 export function kindOfRecord({ type }: GroupRecord): 'classic' | 'consumer' | 'share' {

@@ -127,9 +127,7 @@ export interface PartitionOffsets {
 }
 
 export type ConfigResource =
-  | { readonly topic: string }
-  | { readonly group: string }
-  | { readonly broker: number }
+  { readonly topic: string } | { readonly group: string } | { readonly broker: number }
 
 export interface ConfigValue {
   /** Null if the setting has no value, or is secret. */

@@ -47,10 +47,7 @@ export function list<T>(name: string, values: readonly T[]): readonly T[] {
 
 /** A place in a partition, which a lookup turns into an offset. */
 export type OffsetSpec =
-  | 'earliest'
-  | 'latest'
-  | { readonly offset: number }
-  | { readonly timeMs: number }
+  'earliest' | 'latest' | { readonly offset: number } | { readonly timeMs: number }
 
 /** Database drivers return 64-bit integers as strings or bigints. */
 export function isOffset(position: unknown): boolean {

@@ -10,8 +10,7 @@ export interface StandardSchema<T> {
 }
 
 type Result<T> =
-  | { readonly value: T; readonly issues?: undefined }
-  | { readonly issues: readonly Issue[] }
+  { readonly value: T; readonly issues?: undefined } | { readonly issues: readonly Issue[] }
 
 interface Issue {
   readonly message: string

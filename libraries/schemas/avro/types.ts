@@ -68,9 +68,7 @@ export interface AvroEnum extends Named {
 }
 
 export type NamedType =
-  | AvroRecord
-  | AvroEnum
-  | (Named & { readonly kind: 'fixed'; readonly size: number })
+  AvroRecord | AvroEnum | (Named & { readonly kind: 'fixed'; readonly size: number })
 
 export interface AvroUnion extends Attributes {
   readonly kind: 'union'

@@ -12,8 +12,7 @@ export interface Plain {
 }
 
 export type Term =
-  | Plain
-  | { readonly kind: 'all' | 'any'; readonly parts: Term[]; readonly isExclusive?: boolean }
+  Plain | { readonly kind: 'all' | 'any'; readonly parts: Term[]; readonly isExclusive?: boolean }
 
 export const ANYTHING: Plain = { kind: 'plain', json: {} }
 export const NOTHING: Term = { kind: 'any', parts: [] }

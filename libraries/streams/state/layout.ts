@@ -13,13 +13,7 @@
  */
 
 export type StoreKind =
-  | 'table'
-  | 'window'
-  | 'sliding'
-  | 'session'
-  | 'join'
-  | 'subscriptions'
-  | 'pending'
+  'table' | 'window' | 'sliding' | 'session' | 'join' | 'subscriptions' | 'pending'
 
 export const TIME_BYTES = 8
 export const UINT32_BYTES = 4

@@ -12,13 +12,7 @@
  * - UNSUPPORTED: the response would be too large for a call between nodes.
  */
 export type RangeState =
-  | 'INTACT'
-  | 'CORRUPT'
-  | 'UNPROVEN'
-  | 'DELETED'
-  | 'ABSENT'
-  | 'UNAVAILABLE'
-  | 'UNSUPPORTED'
+  'INTACT' | 'CORRUPT' | 'UNPROVEN' | 'DELETED' | 'ABSENT' | 'UNAVAILABLE' | 'UNSUPPORTED'
 
 export interface RangeCopy {
   readonly state: RangeState
