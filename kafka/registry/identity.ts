@@ -18,7 +18,7 @@ export function hashOf(format: Format, text: string, references: readonly Refere
     .toString('base64url', 0, HASH_BYTES)
 }
 
-/** Confluent's GUID: the MD5 hash of the text, the references and the metadata. */
+/** Confluent's GUID: the MD5 hash of the text, the references, and 1 and the metadata. */
 export function guidOf(schema: Pick<Schema, 'text' | 'references' | 'metadata'>): string {
   const md5 = createHash('md5').update(schema.text)
   for (const { name, subject, version } of schema.references) {
@@ -26,6 +26,7 @@ export function guidOf(schema: Pick<Schema, 'text' | 'references' | 'metadata'>)
     number.writeInt32BE(version)
     md5.update(name).update(subject).update(number)
   }
+  if (schema.metadata !== undefined) md5.update(Buffer.of(1))
   const { tags = {}, properties = {}, sensitive = [] } = schema.metadata ?? {}
   const entriesOf = (map: Readonly<Record<string, string | readonly string[]>>) =>
     Object.keys(map)

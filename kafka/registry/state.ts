@@ -5,6 +5,7 @@
 import { assert } from '../../base/assert.ts'
 import type { Metadata } from '../../libraries/schemas/rest-types.ts'
 import type { Reference } from '../../libraries/schemas/schema.ts'
+import { guidOf } from './identity.ts'
 import {
   type Config,
   GLOBAL,
@@ -65,6 +66,12 @@ class Index<K, V extends number | Version> {
 
 const targetOf = ({ subject, version }: Omit<Reference, 'name'>) => `${version} ${subject}`
 
+type KeyOf = (schema: Schema) => string
+
+const byHash: KeyOf = ({ hash }) => hash
+const byGuid: KeyOf = ({ guid }) => guid
+const byUsualGuid: KeyOf = (schema) => (schema.metadata ? guidOf(schema) : schema.guid)
+
 export class RegistryState {
   highestId = 0
   sizeBytes = 0
@@ -80,7 +87,7 @@ export class RegistryState {
   /** The versions of each subject in ascending order, including the soft-deleted ones. */
   readonly #subjects = new Map<string, Version[]>()
   /** Each is built on first use. A copy never looks up a hash, and few clients use GUIDs. */
-  readonly #ids: { hash?: Index<string, number>; guid?: Index<string, number> } = {}
+  readonly #ids = new Map<KeyOf, Index<string, number>>()
   readonly #users = new Index<number, Version>()
   readonly #referrers = new Index<string, number>()
 
@@ -149,8 +156,7 @@ export class RegistryState {
     const { id } = schema
     this.sizeBytes += change === 'add' ? schema.sizeBytes : -schema.sizeBytes
     this.schemaCount += change === 'add' ? 1 : -1
-    this.#ids.hash?.[change](schema.hash, id)
-    this.#ids.guid?.[change](schema.guid, id)
+    for (const [keyOf, index] of this.#ids) index[change](keyOf(schema), id)
     if (schema.references.length === 0) return
     for (const target of new Set(schema.references.map(targetOf)))
       this.#referrers[change](target, id)
@@ -190,21 +196,30 @@ export class RegistryState {
   }
 
   idsWithHash(hash: string): readonly number[] {
-    return this.#idsBy('hash').get(hash)
+    return this.#idsBy(byHash).get(hash)
   }
 
   idsWithGuid(guid: string): readonly number[] {
-    return this.#idsBy('guid').get(guid)
+    return this.#idsBy(byGuid).get(guid)
   }
 
-  #idsBy(field: 'hash' | 'guid'): Index<string, number> {
-    let index = this.#ids[field]
+  /**
+   * Resolves the GUID of a record. A schema with metadata may be stored under another GUID than the
+   * one that Confluent's registry computes, and is found by both. This needs the texts.
+   */
+  resolveGuid(guid: string): readonly number[] {
+    const ids = this.idsWithGuid(guid)
+    return ids.length > 0 ? ids : this.#idsBy(byUsualGuid).get(guid)
+  }
+
+  #idsBy(keyOf: KeyOf): Index<string, number> {
+    let index = this.#ids.get(keyOf)
     if (index !== undefined) return index
     index = new Index()
     for (const schema of this.#schemas.values()) {
-      if ('id' in schema) index.add(schema[field], schema.id)
+      if ('id' in schema) index.add(keyOf(schema), schema.id)
     }
-    this.#ids[field] = index
+    this.#ids.set(keyOf, index)
     return index
   }
 

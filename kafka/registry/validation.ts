@@ -104,7 +104,7 @@ class PartFilter implements RecordFilter {
       return this.#reject(message)
     }
     const { state, clock } = this.#registry
-    const ids = typeof key === 'number' ? [key] : state.idsWithGuid(key)
+    const ids = typeof key === 'number' ? [key] : state.resolveGuid(key)
     if (ids.some((id) => this.#isInSubject(id, strategy))) {
       this.#accepted = key
       this.#misses.delete(key)

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
+import { guidText } from '../../../libraries/schemas/framing.ts'
 import { httpTransport } from '../../../libraries/schemas/http-transport.ts'
 import { RestClient } from '../../../libraries/schemas/rest-client.ts'
 import {
@@ -135,6 +137,36 @@ describe('cli/commands/topics/schema-import', () => {
     await (await planImport(source, target, { isIncremental: true })).apply(false)
     for (const path of ['/config/settled', '/mode/settled'])
       assert.deepEqual(await target.find(path), await source.find(path))
+  })
+
+  it("keeps the source's GUID, and also finds a schema by Confluent's", async () => {
+    const [source, target] = [new RestClient(from), new RestClient(to)]
+    const metadata = { properties: { owner: 'ann' } }
+    const md5 = (text: string) => guidText(createHash('md5').update(text).digest())
+    const textOf = async (subject: string) => {
+      await source.register(subject, { ...fixed(subject), metadata })
+      return (await source.version(subject, 1))!.schema
+    }
+    const [usual, other] = [await textOf('Usual'), await textOf('Other')]
+    const guids = { Usual: md5(`${usual}\x01ownerann`), Other: md5(`${other}ownerann`) }
+    assert.equal((await source.version('Usual', 1))!.guid, guids.Usual)
+    const withOtherGuid: Transport = async (request) => {
+      const body = await from(request)
+      const isOther = request.path.startsWith('/subjects/Other/versions/1')
+      return isOther ? { ...(body as object), guid: guids.Other } : body
+    }
+    await importRegistry(new RestClient(withOtherGuid), target)
+    for (const [subject, guid] of Object.entries(guids)) {
+      const copy = (await target.version(subject, 1))!
+      assert.deepEqual([copy.guid, (await target.schema(guid))?.schema], [guid, copy.schema])
+    }
+    assert.equal((await target.schema(md5(`${other}\x01ownerann`)))?.schema, other)
+    const invalid = target.call('POST', '/subjects/x/versions', {
+      ...fixed('X'),
+      id: 99,
+      guid: 'x',
+    })
+    await assert.rejects(invalid, /"guid" must be a UUID/)
   })
 
   // Each role carries over the differences of the one before it.

@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { forEachConcurrently } from '../../../base/concurrency.ts'
 import { messageOf, UserError } from '../../../base/errors.ts'
 import { analyze } from '../../../kafka/registry/analysis.ts'
-import { hashOf } from '../../../kafka/registry/identity.ts'
+import { guidOf, hashOf } from '../../../kafka/registry/identity.ts'
 import { configIn, subjectIn, submissionIn } from '../../../kafka/registry/rest/input.ts'
 import {
   type FetchedVersions,
@@ -357,12 +357,14 @@ class Planner {
       const mode = (await modeOf(target, subject)) ?? 'IMPORT'
       if (mode !== 'IMPORT' && mode !== (await modeOf(target)))
         throw new UserError(`the subject has the mode ${mode} ${this.where}`)
+      // A registry computes the usual GUID itself, and may reject a field that it does not know.
+      const guid = given.guid === guidOf(submissionIn(given)) ? undefined : given.guid
       this.steps.push({
         verb: exists ? 'restore' : 'import',
         what,
         method: 'POST',
         path,
-        body: { id, version, schema, schemaType, references, metadata, follows },
+        body: { id, guid, version, schema, schemaType, references, metadata, follows },
       })
     }
     if (!isLive && (isAdded || wasLive)) deletions.push(given)

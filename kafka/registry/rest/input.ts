@@ -29,6 +29,8 @@ const isFields = (json: unknown): json is Fields =>
 const isNames = (json: unknown): json is string[] =>
   Array.isArray(json) && json.every((one) => typeof one === 'string')
 
+const GUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i
+
 const isNumber = (json: unknown): json is number =>
   Number.isInteger(json) && (json as number) > 0 && (json as number) <= NUMBER_MAX
 
@@ -57,6 +59,8 @@ export function versionNumberIn(text: string): number {
 export interface Submission extends Pick<Schema, 'format' | 'text' | 'references' | 'metadata'> {
   readonly id: number | undefined
   readonly version: number | undefined
+  /** The GUID that an imported schema has in its source. */
+  readonly guid: string | undefined
 }
 
 function expectNoRules(fields: Fields, ...names: string[]): void {
@@ -87,7 +91,14 @@ export function submissionIn(body: unknown): Submission {
     throw invalidSchema(`"${name}" must be a number from 1 to ${NUMBER_MAX}`)
   })
   const metadata = metadataIn(fields['metadata'])
-  return { format, text, references: references.map(referenceIn), metadata, id, version }
+  const guid = id === undefined ? undefined : guidIn(fields['guid'])
+  return { format, text, references: references.map(referenceIn), metadata, id, version, guid }
+}
+
+function guidIn(json: unknown): string | undefined {
+  if (json === undefined || json === '') return undefined
+  if (typeof json === 'string' && GUID.test(json)) return json.toLowerCase()
+  throw invalidSchema('"guid" must be a UUID')
 }
 
 function referenceIn(json: unknown): Schema['references'][number] {

@@ -23,7 +23,7 @@ async function schemasOf(session: Session, input: Input): Promise<StoredSchema[]
   const text = guid ?? input.field('id')!
   const find = (state: RegistryState) => {
     const ids =
-      guid === undefined ? [/^\d+$/.test(text) ? Number(text) : 0] : state.idsWithGuid(guid)
+      guid === undefined ? [/^\d+$/.test(text) ? Number(text) : 0] : state.resolveGuid(guid)
     return ids.flatMap((id) => (state.usersOf(id).length > 0 && state.schema(id)) || [])
   }
   const visible = (state: RegistryState) =>

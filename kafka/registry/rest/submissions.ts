@@ -73,14 +73,13 @@ async function identify(
   const sorted = submission.references.toSorted((a, b) => (a.name < b.name ? -1 : 1))
   const references = normalizes ? sorted : submission.references
   const canonical = normalizes ? normalText : result.text
-  // An import keeps its text, and thereby its GUID.
   const text = isImport && !isBinary ? submission.text : canonical
   const schema = {
     format,
     text,
     references,
     metadata,
-    guid: guidOf({ text, references, metadata }),
+    guid: submission.guid ?? guidOf({ text, references, metadata }),
     hash: hashOf(format, canonical, references),
     normalHash: hashOf(format, normalText, sorted),
   }
