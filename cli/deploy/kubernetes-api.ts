@@ -4,11 +4,17 @@ import { readFileSync } from 'node:fs'
 import type { IncomingMessage } from 'node:http'
 import { request } from 'node:https'
 import { text } from 'node:stream/consumers'
-import { UserError } from '../../base/errors.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Backoff } from '../../base/backoff.ts'
+import { messageOf, UserError } from '../../base/errors.ts'
 
 const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount'
 const TIMEOUT_MS = 15_000
 const NOT_FOUND = 404
+const TOO_MANY_REQUESTS = 429
+const BACKOFF_MS = 100
+const BACKOFF_MS_MAX = 8000
+const REASON_LENGTH_MAX = 200
 /** The chart's maximum of `nodes`. Its Role names that many pods and claims. */
 const NODES_MAX = 99
 
@@ -58,15 +64,37 @@ export interface VolumeClaim {
   readonly status: { readonly phase: string }
 }
 
+export interface KubernetesOptions {
+  /**
+   * How long a request is repeated after temporary errors. The operator repeats none, because its
+   * reason to replace a pod may no longer hold. It starts its round again instead.
+   */
+  readonly retryMs?: number
+  /** The directory with the files of the service account. */
+  readonly account?: string
+}
+
+interface Exchange {
+  /** Undefined if no response has arrived. `content` is then the reason. */
+  readonly status: number | undefined
+  readonly content: string
+  /** The delay that the server asks for before a retry. */
+  readonly waitMs: number
+}
+
 export class KubernetesApi {
   readonly namespace: string
+  readonly #retryMs: number
+  readonly #account: string
 
   /** Throws UserError outside a pod. */
-  constructor() {
+  constructor({ retryMs = 0, account = ACCOUNT }: KubernetesOptions = {}) {
     if (process.env['KUBERNETES_SERVICE_HOST'] === undefined) {
       throw new UserError('this command runs only in the pods of the Helm chart', 2)
     }
-    this.namespace = readFileSync(`${ACCOUNT}/namespace`, 'utf8')
+    this.namespace = readFileSync(`${account}/namespace`, 'utf8')
+    this.#retryMs = retryMs
+    this.#account = account
   }
 
   statefulSet(name: string): Promise<StatefulSet> {
@@ -121,6 +149,21 @@ export class KubernetesApi {
 
   /** Throws UserError, whose cause is the status code, if the server rejects the request. */
   async #send<T>(method: string, resource: string, body?: object): Promise<T> {
+    const untilMs = performance.now() + this.#retryMs
+    const backoff = new Backoff(BACKOFF_MS, BACKOFF_MS_MAX)
+    for (;;) {
+      const { status, content, waitMs } = await this.#exchange(method, resource, body)
+      if (status !== undefined && status < 300) return JSON.parse(content)
+      const isTemporary = status === undefined || status === TOO_MANY_REQUESTS || status >= 500
+      const leftMs = untilMs - performance.now()
+      if (!isTemporary || leftMs <= 0) {
+        throw new UserError(`Kubernetes: ${reasonIn(content, status)}`, 1, { cause: status })
+      }
+      await sleep(Math.min(leftMs, Math.max(waitMs, backoff.next())))
+    }
+  }
+
+  async #exchange(method: string, resource: string, body: object | undefined): Promise<Exchange> {
     const group = resource.startsWith('statefulsets') ? 'apis/apps' : 'api'
     const json = body === undefined ? '' : JSON.stringify(body)
     const sent = request({
@@ -128,19 +171,34 @@ export class KubernetesApi {
       host: process.env['KUBERNETES_SERVICE_HOST'],
       port: process.env['KUBERNETES_SERVICE_PORT'],
       path: `/${group}/v1/namespaces/${this.namespace}/${resource}`,
-      ca: readFileSync(`${ACCOUNT}/ca.crt`),
+      ca: readFileSync(`${this.#account}/ca.crt`),
       headers: {
         // The kubelet rotates the token.
-        authorization: `Bearer ${readFileSync(`${ACCOUNT}/token`, 'utf8')}`,
+        authorization: `Bearer ${readFileSync(`${this.#account}/token`, 'utf8')}`,
         'content-type': method === 'PATCH' ? 'application/merge-patch+json' : 'application/json',
         'content-length': Buffer.byteLength(json),
       },
       signal: AbortSignal.timeout(TIMEOUT_MS),
     })
-    const [response] = (await once(sent.end(json), 'response')) as [IncomingMessage]
-    const result = JSON.parse(await text(response))
-    if (response.statusCode! < 300) return result
-    throw new UserError(`Kubernetes: ${result.message}`, 1, { cause: response.statusCode })
+    try {
+      const [response] = (await once(sent.end(json), 'response')) as [IncomingMessage]
+      // The request reports a timeout during the body too.
+      sent.on('error', () => {})
+      const waitMs = 1000 * Number(response.headers['retry-after']) || 0
+      return { status: response.statusCode, content: await text(response), waitMs }
+    } catch (error) {
+      return { status: undefined, content: messageOf(error), waitMs: 0 }
+    }
+  }
+}
+
+/** Most errors are a `Status` in JSON, but those of the rate limiter and of proxies are text. */
+function reasonIn(content: string, status: number | undefined): string {
+  if (status === undefined) return content
+  try {
+    return JSON.parse(content).message ?? `HTTP ${status}`
+  } catch {
+    return `HTTP ${status} ${content.replace(/\s+/g, ' ').slice(0, REASON_LENGTH_MAX)}`.trim()
   }
 }
 

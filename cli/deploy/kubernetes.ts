@@ -6,6 +6,9 @@ import { KubernetesApi } from './kubernetes-api.ts'
 import { Operator } from './operator.ts'
 import { prepareUpgrade } from './prepare-upgrade.ts'
 
+/** Helm runs the hook only once, and waits five minutes for it by default. */
+const HOOK_RETRY_MS = 60_000
+
 interface OperateOptions {
   readonly values: string
   readonly voters: string
@@ -50,7 +53,7 @@ export function addKubernetesCommands(program: Command): void {
     .requiredOption('--previous-storage-size <quantity>', 'Size of the volumes before the upgrade')
     .action((name: string, options: PrepareOptions) => {
       process.once('SIGTERM', () => process.exit(1))
-      return prepareUpgrade(new KubernetesApi(), {
+      return prepareUpgrade(new KubernetesApi({ retryMs: HOOK_RETRY_MS }), {
         ...options,
         name,
         nodes: int32(options.nodes, '--nodes'),
