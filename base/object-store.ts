@@ -13,9 +13,10 @@ export interface S3Location {
   readonly bucket: string
   /** If undefined, the region is taken from the environment. */
   readonly region: string | undefined
-  /** If undefined, the service is AWS. */
+  /** If undefined, the service is the one that the environment names, or else AWS. */
   readonly endpoint: string | undefined
-  readonly isPathStyle: boolean
+  /** If undefined, it depends on the endpoint and on the name of the bucket. */
+  readonly isPathStyle: boolean | undefined
   readonly accessKeyId: string | undefined
   readonly secretAccessKey: string | undefined
   readonly credentialsFile: string | undefined
@@ -70,6 +71,8 @@ export type ObjectStoreCode =
   | 'unreadable'
   /** The store did not respond, or asked for a retry. */
   | 'unavailable'
+  /** The store asked for fewer requests, which it may do for the keys of one prefix only. */
+  | 'throttled'
   /** The store rejected the request, which says nothing about the object. */
   | 'rejected'
 

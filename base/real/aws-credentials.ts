@@ -8,7 +8,13 @@ import { ObjectStoreError, type S3Location } from '../object-store.ts'
 import { decodeText } from '../text.ts'
 import { type Role, roleOf } from './aws-roles.ts'
 import type { Environment } from './aws-service.ts'
-import type { AwsCredentials } from './aws-signature.ts'
+
+interface AwsCredentials {
+  readonly accessKeyId: string
+  readonly secretAccessKey: string
+  /** Set for temporary credentials. */
+  readonly sessionToken: string | undefined
+}
 
 /** Whatever renews temporary credentials replaces the file well before they expire. */
 const RELOAD_MS = 5000
@@ -46,8 +52,7 @@ export class CredentialSource {
       this.#loaded.catch(({ code }: ObjectStoreError) => {
         this.#hasRenewalFailed = this.#role !== undefined
         // The store's retry needs a new attempt, and a file may have been read during its update.
-        const isRetried =
-          code === 'unavailable' && leftMs <= RELOAD_MS && issued?.isRejected !== false
+        const isRetried = code !== 'rejected' && leftMs <= RELOAD_MS && issued?.isRejected !== false
         if (isRetried || this.#role === undefined) this.#loaded = undefined
       })
     }
@@ -91,7 +96,7 @@ export class CredentialSource {
           const problem = `Cannot read the credentials file ${credentialsFile}: ${code ?? message}`
           throw new ObjectStoreError('rejected', problem)
         })
-      const values = valuesIn(text, environment['AWS_PROFILE'] ?? 'default')
+      const values = valuesIn(text, environment['AWS_PROFILE'] || 'default')
       const [id, secret] = [values.get('accesskeyid'), values.get('secretaccesskey')]
       return checked(credentialsFile, id, secret, values.get('sessiontoken'))
     }

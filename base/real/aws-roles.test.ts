@@ -179,7 +179,7 @@ describe('base/real/aws-roles', () => {
       assert.equal(sockets.length, count)
       isStoreRejecting = true
       await assert.rejects(used(), { code: 'unavailable' })
-      await assert.rejects(used(), { code: 'unavailable', message: /credentials from/ })
+      await assert.rejects(used(), { code: /throttled|unavailable/, message: /credentials from/ })
       isStoreRejecting = false
       failure = undefined
       passReloadInterval()
@@ -190,7 +190,7 @@ describe('base/real/aws-roles', () => {
       const used = open(variables(), name.startsWith('an instance'))
       for (const [status, body, code] of [
         [403, stsError('AccessDenied'), 'rejected'],
-        [429, stsError('Throttling'), 'unavailable'],
+        [429, stsError('Throttling'), 'throttled'],
         [200, '{"SecretAccessKey":hush', undefined],
         [200, '{"SecretAccessKey":"hush"}', undefined],
       ] as const) {
@@ -207,7 +207,7 @@ describe('base/real/aws-roles', () => {
       const used = open(variables(), name.startsWith('an instance'))
       failure = [503, '']
       failsOnce = true
-      await assert.rejects(used(), { code: 'unavailable' })
+      await assert.rejects(used(), { code: /throttled|unavailable/ })
       assert.equal(await used(), 'KEY1 token')
     })
   }
@@ -243,7 +243,10 @@ describe('base/real/aws-roles', () => {
     const used = open(sources['a web identity']!(), false)
     for (const code of ['InvalidIdentityToken', 'IDPCommunicationError', 'Throttling']) {
       failure = [400, stsError(code)]
-      await assert.rejects(used(), { code: 'unavailable', message: new RegExp(code) })
+      await assert.rejects(used(), {
+        code: code === 'Throttling' ? 'throttled' : 'unavailable',
+        message: new RegExp(code),
+      })
     }
     failure = undefined
     assert.equal(await used(), 'KEY1 token')

@@ -10,7 +10,7 @@ import type * as webIdentity from '@aws-sdk/credential-provider-web-identity'
 import type * as instance from '@smithy/credential-provider-imds'
 import { messageOf } from '../errors.ts'
 import { ObjectStoreError } from '../object-store.ts'
-import { awsOrigin, type Environment, isRetriable } from './aws-service.ts'
+import { awsOrigin, type Environment, endpointIn, failureOf } from './aws-service.ts'
 
 const TIMEOUT_MS = 5000
 /** Ends a fetch whose response has begun and then stalls, which not every provider notices. */
@@ -33,7 +33,10 @@ export function roleOf(
   { region, usesInstanceProfile }: { region: string; usesInstanceProfile: boolean },
 ): Role | undefined {
   const tokenFile = environment['AWS_WEB_IDENTITY_TOKEN_FILE']
-  if (tokenFile) return role('STS', () => assumeRole(environment, tokenFile, region))
+  if (tokenFile) {
+    const sts = new URL(endpointIn(environment, 'STS') ?? awsOrigin('sts', region))
+    return role('STS', () => assumeRole(environment, tokenFile, sts))
+  }
   const path = environment['AWS_CONTAINER_CREDENTIALS_RELATIVE_URI'] ?? ''
   const url = path ? '' : (environment['AWS_CONTAINER_CREDENTIALS_FULL_URI'] ?? '')
   if (path || url)
@@ -66,15 +69,12 @@ function explained(source: string, error: ProviderError): ObjectStoreError {
   const status = $metadata?.httpStatusCode ?? statusCode ?? /status: (\d+)$/.exec(message)?.[1]
   if (status === undefined) return failure('unavailable', messageOf(error.cause ?? error) || name)
   const code = $metadata !== undefined && /^\w{1,64}$/.test(name) ? name : ''
-  const kind = isRetriable(Number(status), code) ? 'unavailable' : 'rejected'
-  return failure(kind, `HTTP ${status} ${code}`.trim())
+  return failure(failureOf(Number(status), code), `HTTP ${status} ${code}`.trim())
 }
 
-async function assumeRole(environment: Environment, tokenFile: string, region: string) {
+async function assumeRole(environment: Environment, tokenFile: string, url: URL) {
   const roleArn = environment['AWS_ROLE_ARN']
   if (!roleArn) throw new ObjectStoreError('rejected', 'the variable AWS_ROLE_ARN is not set')
-  const endpoint = environment['AWS_ENDPOINT_URL_STS'] || environment['AWS_ENDPOINT_URL']
-  const url = new URL(endpoint || awsOrigin('sts', region))
   // The warning concerns later versions of the package, and would put plain text into the log.
   process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true'
   return (await providers()).fromWebToken({

@@ -6,9 +6,9 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { inspect } from 'node:util'
+import aws4 from 'aws4'
 import type { ObjectStoreError, S3Location } from '../object-store.ts'
 import { awsOrigin, type Environment } from './aws-service.ts'
-import { encodeQuery, signedHeaders } from './aws-signature.ts'
 import { S3Store } from './s3-store.ts'
 
 const NO_KEYS = { accessKeyId: undefined, secretAccessKey: undefined }
@@ -58,26 +58,46 @@ describe('base/real/s3-store', () => {
     rmSync(directory, { recursive: true })
   })
 
-  it("signs the examples of S3's documentation", () => {
-    const secretAccessKey = 'wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY'
-    const keys = { accessKeyId: 'AKIAIOSFODNN7EXAMPLE', secretAccessKey, sessionToken: undefined }
-    const sign = (path: string, query: string, more = {}) => {
-      const headers = {
-        host: 'examplebucket.s3.amazonaws.com',
-        ...more,
-        'x-amz-content-sha256': 'e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855',
-      }
-      const request = { method: 'GET', path, query, headers }
-      return signedHeaders(request, keys, 'us-east-1', Date.UTC(2013, 4, 24))['authorization']!
+  it('signs the path, the query and the headers that the service receives', async () => {
+    const store = open()
+    respond = (_, response) => response.end('<ListBucketResult></ListBucketResult>')
+    await store.put('a=b+c/d e', Buffer.from('abc'))
+    await store.get('a=b+c/d e', { position: 0, sizeBytes: 1 })
+    await store.list('a=b+c/', "d e/+='")
+    for (const { method, url: path, headers: received } of requests.slice(-3)) {
+      const { authorization, ...headers } = received
+      const request = { service: 's3', region: 'eu-west-1', method, path, headers }
+      const keys = { accessKeyId: 'SETTING', secretAccessKey: 'hush' }
+      const signed = aws4.sign({ ...request, extraHeadersToInclude: { range: true } }, keys)
+      assert.equal(authorization, signed.headers!['Authorization'])
     }
-    assert.equal(
-      sign('/test.txt', '', { range: 'bytes=0-9' }).slice(-64),
-      'f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41',
-    )
-    assert.equal(
-      sign('/', encodeQuery({ prefix: 'J', 'max-keys': '2' })).slice(-64),
-      '34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7',
-    )
+    assert.match(requests.at(-1)!.url!, /=d%20e%2F%2B%3D%27/)
+  })
+
+  it("takes the region and the endpoint from the variables of Amazon's SDK", async () => {
+    const unset = { region: undefined, endpoint: undefined, isPathStyle: undefined }
+    const [general, own] = ['http://localhost:1', 'http://localhost:2']
+    const aws = (region: string) => awsOrigin('s3', region)
+    for (const [environment, expected] of [
+      [{ AWS_REGION: '', AWS_DEFAULT_REGION: '', AWS_ENDPOINT_URL: '' }, aws('us-east-1')],
+      [{ AWS_REGION: '', AWS_DEFAULT_REGION: 'eu-west-2' }, aws('eu-west-2')],
+      [{ AWS_REGION: 'eu-west-3', AWS_DEFAULT_REGION: 'eu-west-2' }, aws('eu-west-3')],
+      [{ AWS_ENDPOINT_URL: general, AWS_ENDPOINT_URL_S3: '' }, general],
+      [{ AWS_ENDPOINT_URL: general, AWS_ENDPOINT_URL_S3: own }, own],
+      [{ AWS_ENDPOINT_URL: own, AWS_IGNORE_CONFIGURED_ENDPOINT_URLS: 'true' }, aws('us-east-1')],
+    ] as const) {
+      assert.equal(open(unset, environment).name, `bucket logs at ${expected}`)
+    }
+    for (const value of ['localhost:9000', 'http://a:hush@b', 'http://a b']) {
+      for (const name of ['AWS_ENDPOINT_URL', 'AWS_REGION']) {
+        const message = new RegExp(`^The variable ${name} must(?!.*hush)`)
+        assert.throws(() => open(unset, { [name]: value }), { name: 'UserError', message })
+      }
+    }
+    const endpoint = `http://localhost:${(server.address() as AddressInfo).port}`
+    assert.ok(open({ endpoint }, { AWS_ENDPOINT_URL_S3: own }).name.endsWith(endpoint))
+    await open(unset, { AWS_ENDPOINT_URL: endpoint }).get('key')
+    assert.equal(requests.at(-1)!.url, '/logs/key')
   })
 
   it('takes credentials from the settings, a file or the environment, in that order', async () => {
@@ -98,6 +118,7 @@ describe('base/real/s3-store', () => {
     assert.deepEqual(await used({}), ['SETTING', undefined])
     assert.deepEqual(await used(fromFile), ['FILE', undefined])
     assert.deepEqual(await used(fromFile, { AWS_PROFILE: 'other' }), ['PROFILE', undefined])
+    assert.deepEqual(await used(fromFile, { AWS_PROFILE: '' }), ['FILE', undefined])
     assert.deepEqual(await used(NO_KEYS), ['VARIABLE', 'a/token+='])
     assert.match(requests.at(-1)!.headers.authorization!, /SignedHeaders=.*x-amz-security-token/)
     assert.match((await failureOf(open(NO_KEYS).get('key'))).message, /No S3 credentials/)
@@ -132,11 +153,12 @@ describe('base/real/s3-store', () => {
       [403, 'AccessDenied', 'rejected'],
       [307, 'TemporaryRedirect', 'rejected'],
       [400, 'RequestTimeout', 'unavailable'],
-      [400, 'KMS.ThrottlingException', 'unavailable'],
+      [400, 'KMS.ThrottlingException', 'throttled'],
       [400, 'KMS.KMSInternalException', 'unavailable'],
       [400, 'KMS.DisabledException', 'rejected'],
-      [429, '', 'unavailable'],
-      [503, 'SlowDown', 'unavailable'],
+      [500, 'InternalError', 'unavailable'],
+      [429, '', 'throttled'],
+      [503, 'SlowDown', 'throttled'],
     ] as const) {
       failWith(status, code)
       assert.equal((await failureOf(store.get('key'))).code, expected, `${status} ${code}`)

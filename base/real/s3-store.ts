@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto'
 import http from 'node:http'
 import https from 'node:https'
+import aws4 from 'aws4'
 import { messageOf } from '../errors.ts'
 import {
   type ByteRange,
@@ -12,8 +13,15 @@ import {
   type S3Location,
 } from '../object-store.ts'
 import { CredentialSource } from './aws-credentials.ts'
-import { awsOrigin, type Environment, elements, errorCodeIn, isRetriable } from './aws-service.ts'
-import { encodeComponent, encodeQuery, signedHeaders } from './aws-signature.ts'
+import {
+  awsOrigin,
+  type Environment,
+  elements,
+  endpointIn,
+  errorCodeIn,
+  failureOf,
+  regionIn,
+} from './aws-service.ts'
 import { realNames } from './names.ts'
 import { ReadGate } from './read-gate.ts'
 import { trackAllocation } from './young.ts'
@@ -92,15 +100,16 @@ export class S3Store implements ObjectStore {
   readonly #gate = new ReadGate()
   #isClosed = false
 
+  /** Throws UserError if a variable is invalid. */
   constructor(location: S3Location, environment: Environment) {
-    const { bucket, isPathStyle, kmsKeyId } = location
-    this.#region =
-      location.region ??
-      environment['AWS_REGION'] ??
-      environment['AWS_DEFAULT_REGION'] ??
-      'us-east-1'
-    const url = new URL(location.endpoint ?? awsOrigin('s3', this.#region))
+    const { bucket, kmsKeyId } = location
+    this.#region = location.region ?? regionIn(environment)
+    const endpoint = location.endpoint ?? endpointIn(environment, 'S3')
+    const url = new URL(endpoint ?? awsOrigin('s3', this.#region))
     this.name = `bucket ${bucket} at ${url.origin}`
+    const isAddress = /^(\[.*|[\d.]+)$/.test(url.hostname)
+    const isPathStyle =
+      isAddress || (location.isPathStyle ?? (endpoint !== undefined || bucket.includes('.')))
     if (!isPathStyle) url.hostname = `${bucket}.${url.hostname}`
     this.#url = url
     this.#basePath = url.pathname.replace(/\/$/, '') + (isPathStyle ? `/${bucket}` : '')
@@ -159,21 +168,20 @@ export class S3Store implements ObjectStore {
 
   async #send(request: S3Request): Promise<S3Response> {
     const { action, method, key } = request
+    const query = request.query === undefined ? '' : `?${new URLSearchParams(request.query)}`
     const unsigned = {
+      service: 's3',
+      region: this.#region,
       method,
-      path: `${this.#basePath}/${key.split('/').map(encodeComponent).join('/')}`,
-      query: encodeQuery(request.query ?? {}),
-      headers: {
-        ...request.headers,
-        host: this.#url.host,
-        'x-amz-content-sha256': 'UNSIGNED-PAYLOAD',
-      },
+      host: this.#url.host,
+      path: `${this.#basePath}/${key.split('/').map(encodeURIComponent).join('/')}${query}`,
+      headers: { ...request.headers, 'x-amz-content-sha256': 'UNSIGNED-PAYLOAD' },
+      extraHeadersToInclude: { range: true },
     }
     const credentials = await this.#credentials.current()
     // A renewal may succeed while this request is in flight.
     const { areOverdue } = this.#credentials
-    const headers = signedHeaders(unsigned, credentials, this.#region, Date.now())
-    const path = unsigned.query === '' ? unsigned.path : `${unsigned.path}?${unsigned.query}`
+    const { path, headers } = aws4.sign(unsigned, credentials)
     const response = await this.#exchange({ method, path, headers }, request.body).catch(
       (cause: NodeJS.ErrnoException) => {
         const message = `Cannot ${action} ${this.name}: ${messageOf(cause) || cause.code}`
@@ -185,13 +193,13 @@ export class S3Store implements ObjectStore {
     const code = errorCodeIn(response.body.toString())
     if (code === 'NoSuchKey' && method === 'DELETE') return response
     if (code === 'NoSuchKey' && key !== '') throw missingObject(this.name, key)
-    const isRetried = isRetriable(status, code)
-    if (!isRetried) this.#credentials.forget()
+    const failure = failureOf(status, code)
+    if (failure === 'rejected') this.#credentials.forget()
     const reason = `HTTP ${status} ${code}`.trim() + this.#advice(code, response)
     const message = `Cannot ${action} ${this.name}: ${reason}`
     // The next attempt gets new credentials, or reports why there are none.
-    const isTemporary = isRetried || areOverdue || this.#credentials.areOverdue
-    throw new ObjectStoreError(isTemporary ? 'unavailable' : 'rejected', message)
+    const isExpired = failure === 'rejected' && (areOverdue || this.#credentials.areOverdue)
+    throw new ObjectStoreError(isExpired ? 'unavailable' : failure, message)
   }
 
   #advice(code: string, { status, headers, body }: S3Response): string {
@@ -200,7 +208,7 @@ export class S3Store implements ObjectStore {
       return `: the bucket is in region ${region}, not ${this.#region}; ${REGION}`
     }
     if (status === 307) return `: ${REDIRECTED}`
-    if (code.startsWith('KMS.')) return isRetriable(status, code) ? '' : `: ${KMS_KEY}`
+    if (code.startsWith('KMS.')) return failureOf(status, code) === 'rejected' ? `: ${KMS_KEY}` : ''
     return Object.hasOwn(ADVICE, code) ? `: ${ADVICE[code]}` : ''
   }
 

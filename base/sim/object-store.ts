@@ -24,6 +24,8 @@ export class SimBucket {
   latencyMsMax = 2
   /** Requests for these keys are rejected, as for an archived or a locked object. */
   readonly forbidden = new Set<string>()
+  /** A request is throttled if this returns true for its key or prefix. */
+  throttles: ((key: string) => boolean) | undefined
   /** A put is confirmed without taking effect if this returns true. */
   dropsPut: ((key: string) => boolean) | undefined
   /** Called before an object is deleted. */
@@ -41,9 +43,12 @@ export class SimBucket {
   /** Returns a client whose responses arrive in the process that owns `clock`. */
   connect(clock: Clock): ObjectStore {
     const pending = new Map<Timer, (error: unknown) => void>()
-    const send = <T>(apply: () => T): Promise<T> =>
+    const send = <T>(key: string, apply: () => T): Promise<T> =>
       new Promise((resolve, reject) => {
-        const { delayMs, outcome } = this.#schedule(apply)
+        const { delayMs, outcome } = this.#schedule(() => {
+          if (this.throttles?.(key)) throw this.#failure('throttled')
+          return apply()
+        })
         const timer = clock.after(delayMs, () => {
           pending.delete(timer)
           const result = outcome()
@@ -56,15 +61,15 @@ export class SimBucket {
       name: this.name,
       put: (key, bytes) => {
         const copy = Buffer.from(bytes)
-        return send(() => {
+        return send(key, () => {
           if (this.dropsPut?.(key) !== true) this.objects.set(key, copy)
         })
       },
       get: (key, { position, sizeBytes } = { position: 0, sizeBytes: Number.MAX_SAFE_INTEGER }) =>
-        send(() => this.#read(key, position, position + sizeBytes)),
-      list: (prefix, token = '') => send(() => this.#list(prefix, token)),
+        send(key, () => this.#read(key, position, position + sizeBytes)),
+      list: (prefix, token = '') => send(prefix, () => this.#list(prefix, token)),
       delete: (key) =>
-        send(() => {
+        send(key, () => {
           if (this.forbidden.has(key)) throw this.#failure('rejected')
           if (this.objects.has(key)) this.onDelete?.(key)
           this.objects.delete(key)
@@ -118,7 +123,7 @@ export class SimBucket {
     return { keys, sizes, next: all.length > keys.length ? keys.at(-1) : undefined }
   }
 
-  #failure(code: 'unavailable' | 'rejected', what = 'request'): ObjectStoreError {
+  #failure(code: ObjectStoreError['code'], what = 'request'): ObjectStoreError {
     return new ObjectStoreError(code, `The ${what} at ${this.name} failed: ${code}`)
   }
 }

@@ -58,7 +58,7 @@ describe('cli/deploy/kubernetes-api', () => {
     }
   })
 
-  it('reports a permanent error immediately, and a temporary one after the time limit', async () => {
+  it('reports a permanent error immediately, and a temporary one at the limit', async () => {
     const api = new KubernetesApi({ account, retryMs: 50 })
     responses = [status(403, 'it is forbidden'), status(404, 'not found')]
     await assert.rejects(api.statefulSet('odradek'), { message: 'Kubernetes: it is forbidden' })

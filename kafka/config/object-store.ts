@@ -63,9 +63,7 @@ function s3Location(bucket: string, get: (name: string) => string | undefined): 
     throw new UserError(`${KMS_KEY} must be the ID, the alias or the ARN of a key`)
   }
   const style = get('rsm.config.storage.s3.path.style.access.enabled')
-  const isAddress = endpoint !== undefined && /^(\[.*|[\d.]+)$/.test(new URL(endpoint).hostname)
-  const isUsual = endpoint !== undefined || bucket.includes('.')
-  const isPathStyle = isAddress || (style === undefined ? isUsual : style === 'true')
+  const isPathStyle = style === undefined ? undefined : style === 'true'
   const usesInstanceProfile = get('rsm.config.storage.aws.instance.profile.enable') === 'true'
   const credentials = { accessKeyId, secretAccessKey, credentialsFile, usesInstanceProfile }
   return { kind: 's3', bucket, region, endpoint, isPathStyle, kmsKeyId, ...credentials }

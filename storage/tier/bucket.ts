@@ -4,6 +4,7 @@
  *
  * Every method rejects with ObjectStoreError after a bounded number of attempts.
  */
+import { Backoff } from '../../base/backoff.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import {
@@ -24,6 +25,9 @@ import { SpareBuffers } from './spare-buffers.ts'
 
 const ATTEMPTS = 4
 const BACKOFF_MS = 100
+/** A throttled request is repeated for this long. After that, the whole store counts as failing. */
+const THROTTLED_MS = 60_000
+const THROTTLED_BACKOFF_MS_MAX = 5000
 /** An error concerns one object if the store serves another key this often between its failures. */
 const CONTROLS = 2
 /** A changed rate limit applies to waiting transfers within this time. */
@@ -280,7 +284,7 @@ export class Bucket {
       if (this.#isClosed) throw new ObjectStoreError('unavailable', 'The node is stopping')
       this.probe.requests[operation]++
       try {
-        const result = await attempt()
+        const result = await this.#unthrottled(operation, attempt)
         this.#succeed(operation)
         return result
       } catch (error) {
@@ -289,14 +293,37 @@ export class Bucket {
         if (code === 'missing' || code === 'corrupt') this.#succeed(operation)
         if (code === 'missing') throw error
         this.probe.errors[operation]++
+        if (code === 'throttled') throw this.#fail(operation, error)
         if (code === 'corrupt' && count >= ATTEMPTS) throw error
         if (code === 'rejected' || count >= ATTEMPTS) {
-          const isWorking = !this.#isClosed && (await control?.().then(() => true, isMissing))
+          const isWorking =
+            control !== undefined &&
+            !this.#isClosed &&
+            (await this.#unthrottled(operation, control).then(() => true, isMissing))
           if (!isWorking) throw this.#fail(operation, error)
           if (++controls === CONTROLS) throw new ObjectStoreError('unreadable', error.message)
         }
       }
       await this.sleep(BACKOFF_MS * 2 ** count * this.random.unit())
+    }
+  }
+
+  /** Repeats a request while it is throttled, which says nothing about its object. */
+  async #unthrottled<T>(operation: StoreOperation, request: () => Promise<T>): Promise<T> {
+    const { clock } = this.#deps
+    const untilMs = clock.monotonicMs() + THROTTLED_MS
+    const backoff = new Backoff(BACKOFF_MS, THROTTLED_BACKOFF_MS_MAX)
+    for (;;) {
+      try {
+        return await request()
+      } catch (error) {
+        const isThrottled = error instanceof ObjectStoreError && error.code === 'throttled'
+        if (!isThrottled || clock.monotonicMs() >= untilMs) throw error
+        await this.sleep((backoff.next() * (1 + this.random.unit())) / 2)
+        if (this.#isClosed) throw error
+        this.probe.errors[operation]++
+        this.probe.requests[operation]++
+      }
     }
   }
 

@@ -164,6 +164,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
     'base/real/aws-roles.ts',
   ],
   '@smithy/credential-provider-imds': ['base/real/aws-providers.ts', 'base/real/aws-roles.ts'],
+  aws4: ['base/real/s3-store.ts', 'base/real/s3-store.test.ts'],
   pino: ['base/real/logger.ts'],
   avsc: ['.test.ts'],
   protobufjs: ['.test.ts'],

@@ -13,6 +13,7 @@ const WITHOUT_NETWORK_INPUT: Readonly<Record<string, string>> = {
   'writing logs':
     'pino @pinojs/redact atomic-sleep on-exit-leak-free pino-std-serializers ' +
     'quick-format-unescaped safe-stable-stringify sonic-boom thread-stream',
+  'signing requests': 'aws4',
   'writing metrics': '@opentelemetry/api bintrees tdigest',
   'loading our own .proto files':
     '@protobufjs/aspromise @protobufjs/codegen @protobufjs/fetch @protobufjs/path lodash.camelcase',

@@ -28,10 +28,12 @@ const STORE_SETTINGS: readonly Setting[] = [
     'The S3 bucket to use as the object store.',
   ),
   text('rsm.config.storage.s3.region', null, null, FIXED).is(
-    'The region of the bucket. If not set, it is `AWS_REGION` or `us-east-1`.',
+    'The region of the bucket. If not set, it is `AWS_REGION`, `AWS_DEFAULT_REGION` or ' +
+      '`us-east-1`.',
   ),
   text('rsm.config.storage.s3.endpoint.url', null, httpUrl, FIXED).is(
-    'The URL of an S3-compatible service. If not set, the service is AWS.',
+    'The URL of an S3-compatible service. If not set, it is `AWS_ENDPOINT_URL_S3` or ' +
+      '`AWS_ENDPOINT_URL`, and without those the service is AWS.',
   ),
   bool('rsm.config.storage.s3.path.style.access.enabled', null, null, FIXED).is(
     'Whether the bucket is named in the path instead of the host name. If not set, that is done ' +
