@@ -6,6 +6,7 @@ import type { IssuerDeps } from './issuer-keys.ts'
 /** The OAuth client credentials grant (RFC 6749, 4.4). */
 export interface ClientCredentials {
   readonly tokenEndpoint: string
+  /** The ID and the secret are sent as they are, as in Kafka's client by default. */
   readonly clientId: string
   readonly clientSecret: string
   readonly scope?: string | undefined
@@ -41,6 +42,11 @@ const FETCH_MS = 10_000
 const REUSED_FOR = 0.8
 /** RFC 6750, 2.1. */
 const TOKEN = /^[\w.~+/-]+=*$/
+/** The `error` of a response (RFC 6749, 5.2). */
+const ERROR_CODE = /^[\w .-]{1,64}$/
+const CHECK_CREDENTIALS =
+  'check the client ID and the secret, and whether the endpoint needs them URL-encoded ' +
+  '(sasl.oauthbearer.header.urlencode=true)'
 
 /** Returns a function that yields a current token, or rejects with `TokenSourceError`. */
 export function tokenSupplier(source: TokenSource, deps: TokenSourceDeps): () => Promise<string> {
@@ -127,7 +133,6 @@ async function requestToken(
   deps: TokenSourceDeps,
 ): Promise<{ token: string; lifetimeMs: number }> {
   const endpoint = `the token endpoint ${tokenEndpoint}`
-  // Like Kafka's client by default, this does not URL-encode the ID and the secret.
   const pair = Buffer.from(`${clientId}:${clientSecret}`).toString('base64')
   let response: Response
   try {
@@ -145,7 +150,12 @@ async function requestToken(
   const body = (await response.json().catch(() => null)) as Record<string, unknown> | null
   if (status !== 200) {
     const isRetriable = status >= 500 || status === 408 || status === 429
-    throw new TokenSourceError(`${endpoint} returned HTTP status ${status}`, isRetriable)
+    // The description is left out, because it may quote the credentials.
+    const [code] = ERROR_CODE.exec(String(body?.['error'] ?? '')) ?? []
+    const quoted = code === undefined || code.includes(clientSecret) ? '' : ` (${code})`
+    const advice = status === 401 || code === 'invalid_client' ? `; ${CHECK_CREDENTIALS}` : ''
+    const message = `${endpoint} returned HTTP status ${status}${quoted}${advice}`
+    throw new TokenSourceError(message, isRetriable)
   }
   if (body === null) throw new TokenSourceError(`${endpoint} did not return JSON`, true)
   return {

@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -8,6 +11,8 @@ import { RealNetwork, realNetwork } from '../../base/real/network.ts'
 import { TlsListeners } from '../../base/real/tls.ts'
 import { makeAuthority, makeCertificate } from '../../base/security/certificate-maker.ts'
 import { subjectOf } from '../../base/security/subject.ts'
+import { readConfigFile } from '../../libraries/client/options/config-file.ts'
+import { authorizationOf } from '../../libraries/schemas/file-credentials.ts'
 import { accessOf } from './client-properties.ts'
 
 const LOGIN =
@@ -109,6 +114,34 @@ describe('cli/client/client-properties', () => {
           (error) => error instanceof UserError && !error.message.includes('hunter2'),
         )
       }
+    }
+  })
+
+  it("URL-encodes OAuth credentials on request, and quotes the endpoint's error", async () => {
+    const server = createServer(({ headers }, response) => {
+      const pair = atob(headers.authorization!.slice('Basic '.length)).split(':')
+      const decoded = pair.map((one) => new URLSearchParams(`a=${one}`).get('a'))
+      const rejection = { error: 'invalid_client', error_description: pair.join() }
+      if (decoded.join() === 'urn:ops,hush+/= %é') response.end('{"access_token":"token"}')
+      else response.writeHead(401).end(JSON.stringify(rejection))
+    })
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    const authorize = async (more: string) => {
+      const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+      const client = 'sasl.oauthbearer.client.credentials.client'
+      const credentials = `${client}.id=urn:ops\n${client}.secret=hush+/= %é`
+      writeFileSync(file, `${OAUTH}${ENDPOINT}=${url}\n${credentials}\n${more}`)
+      return authorizationOf(readConfigFile(file), [])()
+    }
+    try {
+      const { message } = await authorize('').catch((error) => error)
+      assert.match(message, /^(?!.*hush).*401 \(invalid_client\)/)
+      const [advice] = /sasl\.[\w.]+=true/.exec(message)!
+      assert.equal(await authorize(advice), 'Bearer token')
+      await assert.rejects(authorize(advice.replace('true', 'yes')), /must be true or false/)
+    } finally {
+      server.closeAllConnections()
+      await once(server.close(), 'close')
     }
   })
 

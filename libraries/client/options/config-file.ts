@@ -29,6 +29,7 @@ const PROTOCOLS: readonly string[] = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SAS
 const USAGE = 2
 /** The prefix of the JAAS options that are SASL extensions (KIP-342). */
 const EXTENSION = 'extension_'
+const URL_ENCODE = 'sasl.oauthbearer.header.urlencode'
 const SECRET =
   '(?:ssl|sasl)[._][\\w.]*?(?:password|secret|jaas[._]config|keystore[._]key|certificates|chain)'
 const SECRET_NAME = new RegExp(`${SECRET}$`, 'i')
@@ -134,8 +135,16 @@ function tokenSourceIn(file: string, settings: Properties, jaas: Properties) {
     throw new UserError(`${file}: no OAuth client credentials found; ${hint}`, USAGE)
   }
   const scope = settings.get('sasl.oauthbearer.scope')?.trim() ?? jaas.get('scope')
-  return { tokenEndpoint: url, clientId, clientSecret, scope }
+  const encodes = settings.get(URL_ENCODE)?.trim().toLowerCase() ?? 'false'
+  if (encodes !== 'true' && encodes !== 'false') {
+    throw new UserError(`${file}: ${URL_ENCODE} must be true or false`, USAGE)
+  }
+  const sent = encodes === 'true' ? formEncoded : String
+  return { tokenEndpoint: url, clientId: sent(clientId), clientSecret: sent(clientSecret), scope }
 }
+
+/** RFC 6749, 2.3.1. */
+const formEncoded = (text: string): string => `${new URLSearchParams({ '': text })}`.slice(1)
 
 function loginIn(file: string, settings: Properties): Security['login'] {
   const mechanism = settings.get('sasl.mechanism')?.trim() ?? ''
