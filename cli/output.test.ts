@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict'
-import { formatOf, printRows, writeData, yamlOf } from './output.ts'
+import fc from 'fast-check'
+import { parse } from 'yaml'
+import { formatOf, lineOf, printRows, writeData, yamlOf } from './output.ts'
 
 describe('cli/output', () => {
   it('writes nested rows as YAML', () => {
     const rows = [{ name: 'a: b', partitions: [{ leader: 1 }, { leader: 2 }], none: [], nil: null }]
-    assert.deepEqual(yamlOf(rows, ''), [
+    assert.deepEqual(yamlOf(rows).split('\n'), [
       '- name: "a: b"',
       '  partitions:',
       '    - leader: 1',
@@ -12,6 +14,21 @@ describe('cli/output', () => {
       '  none: []',
       '  nil: null',
     ])
+  })
+
+  it('writes YAML that is read as the same value, whatever its keys', () => {
+    const special = ['*', '', 'no', '1', '1:30', '<<', '~', '- a', 'a: b', 'a #b', 'a\nb', ' ']
+    const text = fc.oneof(fc.constantFrom(...special), fc.string(), fc.string({ unit: 'binary' }))
+    const row = fc.dictionary(text, fc.oneof(text, fc.integer(), fc.dictionary(text, text)))
+    fc.assert(
+      fc.property(fc.array(row, { maxLength: 3 }), (rows) => {
+        for (const version of ['1.1', '1.2'] as const) {
+          const read = parse(lineOf(yamlOf(rows)), { version })
+          assert.deepEqual(read, JSON.parse(JSON.stringify(rows)))
+        }
+      }),
+      { numRuns: 30, examples: [[[Object.fromEntries(special.map((one) => [one, one]))]]] },
+    )
   })
 
   it('prints a table with more rows than a call can have arguments', () => {

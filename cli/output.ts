@@ -4,7 +4,9 @@
  */
 import { type BigIntStats, fstatSync, writeFileSync } from 'node:fs'
 import colors from 'picocolors'
+import type * as Yaml from 'yaml'
 import { UserError } from '../base/errors.ts'
+import { ownRequire } from '../base/real/modules.ts'
 
 export type Format = 'text' | 'wide' | 'json' | 'yaml' | 'ndjson'
 
@@ -107,7 +109,7 @@ export function printRows<T extends object>(
 ): void {
   if (format === 'json') print(JSON.stringify(rows, null, 2))
   else if (format === 'ndjson') for (const row of rows) print(JSON.stringify(row))
-  else if (format === 'yaml') for (const line of yamlOf(rows, '')) print(line)
+  else if (format === 'yaml') print(yamlOf(rows))
   else
     printTable(
       rows,
@@ -118,7 +120,7 @@ export function printRows<T extends object>(
 /** Prints `text`, or the result in a format for programs. */
 export function printResult(result: object, format: Format, text: string): void {
   if (isText(format)) print(text)
-  else if (format === 'yaml') for (const line of yamlOf(result, '')) print(line)
+  else if (format === 'yaml') print(yamlOf(result))
   else print(JSON.stringify(result, null, format === 'json' ? 2 : undefined))
 }
 
@@ -136,23 +138,18 @@ function printTable<T>(rows: readonly T[], columns: readonly Column<T>[]): void 
   for (const row of cells) print(line(row))
 }
 
-/** Formats plain objects, arrays and scalars as YAML. JSON strings are valid YAML strings. */
-export function yamlOf(value: unknown, indent: string): string[] {
-  if (Array.isArray(value)) {
-    if (value.length === 0) return [`${indent}[]`]
-    return value.flatMap((item) => {
-      const [first, ...rest] = yamlOf(item, `${indent}  `)
-      return [`${indent}- ${first!.trimStart()}`, ...rest]
-    })
-  }
-  if (typeof value === 'object' && value !== null) {
-    const entries = Object.entries(value)
-    if (entries.length === 0) return [`${indent}{}`]
-    return entries.flatMap(([key, item]) => {
-      const isNested = typeof item === 'object' && item !== null && Object.keys(item).length > 0
-      if (!isNested) return [`${indent}${key}: ${yamlOf(item, '')[0]!}`]
-      return [`${indent}${key}:`, ...yamlOf(item, `${indent}  `)]
-    })
-  }
-  return [`${indent}${JSON.stringify(value) ?? 'null'}`]
+/** Loaded on first use, and not bundled, because a node keeps the whole bundle in memory. */
+let yaml: typeof Yaml | undefined
+
+/** Each string is one line of JSON, and parsers of YAML 1.1 and 1.2 get the same value. */
+export function yamlOf(value: unknown): string {
+  yaml ??= ownRequire()('yaml') as typeof Yaml
+  const text = yaml.stringify(value, {
+    compat: 'yaml-1.1',
+    defaultKeyType: 'PLAIN',
+    defaultStringType: 'QUOTE_DOUBLE',
+    doubleQuotedAsJSON: true,
+    aliasDuplicateObjects: false,
+  })
+  return text.slice(0, -1)
 }

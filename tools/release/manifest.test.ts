@@ -8,7 +8,7 @@ import { bundledPackages } from './program.ts'
 
 /** The bundled packages that parse no network input and verify no credentials, by their job. */
 const WITHOUT_NETWORK_INPUT: Readonly<Record<string, string>> = {
-  'the command line': 'commander csv-parse picocolors',
+  'the command line': 'commander csv-parse nanotar picocolors',
   'reading local files': '@exodus/bytes dot-properties',
   'writing logs':
     'pino @pinojs/redact atomic-sleep on-exit-leak-free pino-std-serializers ' +

@@ -11,7 +11,6 @@ import { closedAddress } from '../../../base/testing/closed-address.ts'
 import { skip } from '../../../base/testing/skip.ts'
 import { addDebugCommands } from './debug.ts'
 import { withoutSecretSettings, withoutSecrets } from './redaction.ts'
-import { tarOf } from './tar.ts'
 
 /** Parses a tar archive into the name and text of each entry. */
 function entriesOf(archive: Buffer): Map<string, string> {
@@ -37,24 +36,16 @@ describe('cli/commands/support/debug', () => {
   })
   afterEach(() => rmSync(directory, { recursive: true }))
 
-  it('writes archives that tar reads', function () {
-    const file = join(directory, 'a.tar')
-    const content = Buffer.alloc(1000, 'x')
-    writeFileSync(
-      file,
-      tarOf(
-        [
-          { name: 'a/b.txt', content },
-          { name: 'c', content },
-        ],
-        1e12,
-      ),
-    )
-    const tar = spawnSync('tar', ['-xOf', file, 'a/b.txt'])
+  it('writes archives that tar reads', async function () {
+    const [file, log] = [join(directory, 'a.tar.gz'), join(directory, 'node.log')]
+    writeFileSync(log, 'größe\n'.repeat(200))
+    const program = new Command()
+    addDebugCommands(program)
+    const options = ['--http', await closedAddress(), '--log', log, '--file', file]
+    await program.parseAsync(['debug', 'bundle', ...options], { from: 'user' })
+    const tar = spawnSync('tar', ['-xzOf', file, 'log-1-node.log'], { encoding: 'utf8' })
     if (tar.error !== undefined) skip(this, 'there is no tar on this machine')
-    assert.equal(tar.status, 0, tar.stderr.toString())
-    assert.deepEqual(tar.stdout, content)
-    assert.deepEqual([...entriesOf(readFileSync(file)).keys()], ['a/b.txt', 'c'])
+    assert.deepEqual([tar.status, tar.stderr, tar.stdout], [0, '', readFileSync(log, 'utf8')])
   })
 
   it('redacts secrets in settings, including continuation lines', () => {

@@ -9,6 +9,7 @@ import { arch, cpus, freemem, loadavg, release, totalmem, uptime } from 'node:os
 import { basename } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import type { Command } from 'commander'
+import { createTar, type TarFileInput } from 'nanotar'
 import { messageOf, UserError } from '../../../base/errors.ts'
 import { systemText } from '../../../base/real/system-text.ts'
 import { decodeLoosely } from '../../../base/text.ts'
@@ -18,7 +19,6 @@ import { HttpClient, isCertificateError, isMonitoringOnly } from '../../client/h
 import { commandConfigOption, EXIT } from '../../client/session.ts'
 import { print, printStatus } from '../../output.ts'
 import { withoutSecretSettings, withoutSecrets } from './redaction.ts'
-import { type TarEntry, tarOf } from './tar.ts'
 
 interface BundleOptions {
   readonly http: string
@@ -28,6 +28,9 @@ interface BundleOptions {
   readonly file?: string
 }
 
+const ATTRIBUTES = { mode: '644', uid: 0, gid: 0 }
+/** nanotar omits these two empty blocks if they do not fit into its padding. */
+const TAR_END = Buffer.alloc(1024)
 /** The endpoints to fetch from each node, and the file name of each response in the archive. */
 const PAGES: readonly (readonly [path: string, name: string])[] = [
   ['/readyz', 'ready.json'],
@@ -85,13 +88,14 @@ async function bundle(options: BundleOptions): Promise<void> {
     ...(options.log ?? []).map((path, at) => logEntry(path, at)),
     ...nodes.flatMap((node) => node.entries),
   ]
+  const archive = Buffer.concat([createTar(entries, { attrs: ATTRIBUTES }), TAR_END])
   const stamp = new Date(nowMs)
     .toISOString()
     .replace(/\.\d+Z$/, 'Z')
     .replaceAll(':', '')
   const file = options.file ?? `odradek-bundle-${stamp}.tar.gz`
   try {
-    writeFileSync(file, gzipSync(tarOf(entries, nowMs)), { mode: 0o600, flag: 'wx' })
+    writeFileSync(file, gzipSync(archive), { mode: 0o600, flag: 'wx' })
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     const why = code === 'EEXIST' ? 'already exists' : `cannot be written (${code})`
@@ -130,7 +134,7 @@ function machine(nowMs: number) {
 }
 
 interface NodePages {
-  readonly entries: TarEntry[]
+  readonly entries: TarFileInput[]
   hasState?: boolean
   isSilent?: boolean
   isMonitoringOnly?: boolean
@@ -168,14 +172,14 @@ async function pagesOf(address: URL, http: HttpClient): Promise<NodePages> {
   return node
 }
 
-function settingsEntry(path: string, at: number): TarEntry {
+function settingsEntry(path: string, at: number): TarFileInput {
   return textEntry(
     nameOf('settings', at, path),
     withoutSecretSettings(readable(path, readFileSync)),
   )
 }
 
-function logEntry(path: string, at: number): TarEntry {
+function logEntry(path: string, at: number): TarFileInput {
   // The tail of a UTF-16 file has no byte order mark, and its zero bytes would defeat redaction.
   const text = readable(path, endOf).replaceAll('\0', '')
   return textEntry(nameOf('log', at, path), withoutSecrets(text))
@@ -214,4 +218,4 @@ function endOf(path: string): Buffer {
   }
 }
 
-const textEntry = (name: string, text: string): TarEntry => ({ name, content: Buffer.from(text) })
+const textEntry = (name: string, text: string): TarFileInput => ({ name, data: Buffer.from(text) })

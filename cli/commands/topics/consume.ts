@@ -201,7 +201,7 @@ function partsOf(record: ConsumedRecord, options: ConsumeOptions, format: Format
   const isBase64 = options.base64 === true
   if (format !== 'text' && format !== 'wide') {
     const json = jsonOf(record, isBase64)
-    const text = format === 'yaml' ? yamlOf([json], '').join('\n') : JSON.stringify(json)
+    const text = format === 'yaml' ? yamlOf([json]) : JSON.stringify(json)
     return [Buffer.from(text), NEWLINE]
   }
   const shown = (bytes: Buffer | null): Buffer => {
