@@ -1,40 +1,99 @@
-/** Tests the warnings about records whose event time is long past. */
+/** Tests lookups by records that are older than the rows of their keys. */
 import assert from 'node:assert/strict'
 import { app, json, string, topic } from '../../libraries/streams/app.ts'
 import { Site } from './backlog/site.ts'
 
 const numbers = (name: string) => topic(name, { key: string, value: json<number>() })
-const DAY_MS = 86_400_000
-const UNLISTED = Array.from({ length: 30 }, (_, at) => `unlisted-${at}`)
+const HOUR_MS = 3_600_000
+const KEYS = Array.from({ length: 50 }, (_, at) => `key-${at}`)
+const FORMS = ['directly', 'through map', 'after keyBy', 'after mapAsync'] as const
 
-const logged = (site: Site, event: string, field: string) =>
-  site.events.filter((one) => one.event === event).map((one) => one[field])
+const pricer = (form: (typeof FORMS)[number], backdate?: boolean) => () =>
+  app('pricer', (t) => {
+    const rows = t.table('rows', numbers('catalog'), { backdate })
+    let sales = t.stream(numbers('sales'), { deadLetter: 'dead' })
+    if (form === 'after keyBy') sales = sales.keyBy('by-key', (_, key) => key, string)
+    if (form === 'after mapAsync') sales = sales.mapAsync('call', async (sale) => sale)
+    sales
+      .leftLookup(form === 'through map' ? rows.map('all', Number) : rows, (_, row) => row ?? -1)
+      .to(numbers('priced'))
+  })
 
-describe('backfills', () => {
-  for (const [name, key, options, price, warned] of [
-    ['explains a lookup that precedes its row', 'tea', {}, -1, ['catalog']],
-    ['finds that row with the advised option', 'tea', { time: () => 0 }, 5, []],
-    ['does not warn of a row that never exists', 'mud', {}, -1, []],
-  ] as const) {
-    it(name, () =>
-      Site.play('lookup', async (site) => {
-        for (const one of ['sales', 'catalog', 'priced']) await site.create(one, 1)
-        await site.write('catalog', [{ key: 'tea', value: 5 }])
-        const timestampMs = site.client.clock.nowMs() - DAY_MS
-        await site.write(
-          'sales',
-          [...UNLISTED, key, key, key, key].map((key) => ({ key, value: 1, timestampMs })),
-        )
-        const pricer = app('pricer', (t) => {
-          const catalog = t.table('rows', numbers('catalog'), options).map('catalog', (row) => row)
-          t.stream(numbers('sales'))
-            .leftLookup(catalog, (_, row) => row ?? -1)
-            .to(numbers('priced'))
-        })
-        await site.start('a', () => pricer)
-        assert.deepEqual((await site.read('priced', UNLISTED.length + 4)).at(-1), [key, price])
-        assert.deepEqual(logged(site, 'streams.lookup_before_row', 'store'), warned)
-      }),
-    )
+async function create(site: Site) {
+  for (const one of ['sales', 'priced', 'dead']) await site.create(one, 2)
+  await site.create('catalog', 2, { 'cleanup.policy': 'compact' })
+}
+
+function write(site: Site, name: string, keys: string[], value: number | null, hoursAgo: number) {
+  const timestampMs = Math.floor(site.client.clock.nowMs() - hoursAgo * HOUR_MS)
+  return site.write(
+    name,
+    keys.map((key) => ({ key, value, timestampMs })),
+  )
+}
+
+const pricesOf = async (site: Site, count: number) =>
+  (await site.read('priced', count)).map(([, price]) => price)
+
+describe('a lookup at the first start', () => {
+  for (const form of FORMS) {
+    for (const backdate of [true, false]) {
+      it(`stops at a newer row ${form}, and continues with backdate: ${backdate}`, () =>
+        Site.play('export', async (site) => {
+          await create(site)
+          await write(site, 'catalog', KEYS, 5, 0)
+          await write(site, 'sales', KEYS, 1, 1)
+          for (const name of ['a', 'b']) {
+            const run = await site.start(name, pricer(form))
+            await site.runFor(2000)
+            assert.match(run.health().reason!, /backdate: true/)
+          }
+          await site.start('c', pricer(form, backdate))
+          assert.deepEqual(await pricesOf(site, 50), Array(50).fill(backdate ? 5 : -1))
+        }))
+    }
+
+    it(`does not stop ${form} for an unknown key, nor for a newer row after a later start`, () =>
+      Site.play('right', async (site) => {
+        await create(site)
+        await write(site, 'catalog', KEYS.slice(0, 25), 5, 2)
+        await write(site, 'catalog', KEYS.slice(0, 25), 6, 0)
+        await write(site, 'sales', KEYS, 1, 1)
+        await site.start('a', pricer(form))
+        const prices = await pricesOf(site, 50)
+        assert.deepEqual(prices.sort(), [...Array(25).fill(-1), ...Array(25).fill(5)])
+        await site.stop('a')
+        await write(site, 'sales', ['new'], 1, 0)
+        await site.runFor(20_000)
+        await write(site, 'catalog', ['new'], 7, 0)
+        await site.start('b', pricer(form))
+        assert.equal((await pricesOf(site, 51)).length, 51)
+      }))
   }
+
+  it('backdates only the oldest row of a key', () =>
+    Site.play('versions', async (site) => {
+      await create(site)
+      for (const [at, price] of [5, 6, null, 7].entries())
+        await write(site, 'catalog', ['tea'], price, 8 - 2 * at)
+      for (const hoursAgo of [9, 7, 5, 3, 1]) await write(site, 'sales', ['tea'], 1, hoursAgo)
+      await site.start('a', pricer('through map', true))
+      assert.deepEqual(await pricesOf(site, 5), [5, 5, 6, -1, 7])
+    }))
+
+  it('still stops after a restart in the middle of the backlog', () =>
+    Site.play('restarted', async (site) => {
+      await create(site)
+      await write(site, 'catalog', KEYS, 5, 3)
+      await write(site, 'sales', KEYS, 1, 2)
+      await write(site, 'sales', ['new'], 1, 1)
+      await write(site, 'catalog', ['new'], 5, 0)
+      for (const name of ['a', 'b']) {
+        const run = await site.start(name, pricer('directly'))
+        await site.runFor(2000)
+        assert.match(run.health().reason!, /backdate: true/)
+      }
+      await site.start('c', pricer('directly', true))
+      assert.deepEqual(await pricesOf(site, 51), Array(51).fill(5))
+    }))
 })

@@ -42,14 +42,56 @@ const matching = app('shop', (t) => {
     .to(topicOf('out'))
 })
 
+describe('a producer that retries for two minutes', () => {
+  for (const isNew of [false, true]) {
+    it(`loses no record in ${isNew ? 'an empty' : 'a quiet'} partition`, () =>
+      Site.play('retries', async (site) => {
+        await site.create('orders', 2)
+        await site.create('out', 1)
+        const shop = app('shop', (t) => {
+          t.stream(topicOf('orders'))
+            .keyBy('all', () => 'all', string)
+            .window(tumbling('10s', { grace: 0 }))
+            .count('counts')
+            .final()
+            .to(topicOf('out'), () => 'all')
+        })
+        const at = (partition: number) => [{ ...recordsOf(site, 1, 0, 0)[0]!, partition }]
+        if (!isNew) await site.write('orders', at(1))
+        await site.start('a', () => shop)
+        const retried = at(1)
+        for (let left = 12; left > 0; left--) {
+          await site.write('orders', at(0))
+          await site.runFor(10_000)
+        }
+        await site.write('orders', retried)
+        await site.runFor(1000)
+        await site.write('orders', [...at(0), ...at(1)])
+        const counts = await site.read('out', 12)
+        assert.equal(
+          counts.reduce((sum, [, count]) => sum + Number(count), 0),
+          isNew ? 13 : 14,
+        )
+      }))
+  }
+})
+
 describe('records from fast clocks', () => {
   for (const count of [33, 50]) {
     for (const hasKeyBy of [false, true]) {
-      it(`look up ${count} rows of their time ${hasKeyBy ? 'after keyBy' : 'in their task'}`, () =>
+      it(`look up the present row in a run of ${count}, ${hasKeyBy ? 'after keyBy' : 'in their task'}`, () =>
         Site.play('lookup', async (site) => {
           for (const name of ['rows', 'orders', 'out']) await site.create(name, 1)
           const records = recordsOf(site, count, 120_000, 1000)
-          for (const name of ['rows', 'orders']) await site.write(name, records)
+          await site.write('orders', recordsOf(site, 1, -600_000, 0, 'old'))
+          await site.write(
+            'rows',
+            records.map((one) => ({ ...one, key: `${one.value}` })),
+          )
+          await site.write(
+            'orders',
+            records.map((one) => ({ ...one, key: `${one.value}` })),
+          )
           const shop = app('shop', (t) => {
             const orders = t.stream(topicOf('orders'))
             const keyed = hasKeyBy ? orders.keyBy('by-key', (_, key) => key, string) : orders
@@ -58,7 +100,11 @@ describe('records from fast clocks', () => {
               .to(topicOf('out'))
           })
           await site.start('a', () => shop)
-          assert.deepEqual(await site.read('out', count), Array(count).fill(['a', 0]))
+          const found = await site.read('out', count)
+          assert.deepEqual(
+            found.map(([, value]) => value),
+            Array(count).fill(0),
+          )
         }))
     }
   }
@@ -154,28 +200,45 @@ describe('records from fast clocks', () => {
   for (const isPunctual of [false, true]) {
     const where = isPunctual ? 'after punctual ones' : 'in a new partition'
 
-    it(`close the windows of a simulation ${where}`, () =>
-      Site.play('simulation', async (site) => {
-        const counted = await startCounting(site, isPunctual)
-        await site.write('orders', recordsOf(site, 300, 60_000, 1000))
-        await site.runFor(1000)
-        assert.equal(counted(), 299)
-      }))
-
-    it(`close windows while they keep arriving ${where}`, () =>
-      Site.play('steady', async (site) => {
+    it(`make no record late if a fast host writes alone for four seconds ${where}`, () =>
+      Site.play('alone', async (site) => {
         const counted = await startCounting(site, isPunctual)
         for (let at = 0; at < 10; at++) {
-          await site.write('orders', recordsOf(site, 10, 1_800_000, 0))
+          await site.write('orders', recordsOf(site, 300, 300_000, 1, 'fast'))
           await site.runFor(400)
         }
-        assert.equal(counted(), 90)
-        assert.equal(
-          site.events.filter(({ event }) => event === 'streams.time_unconfirmed').length,
-          1,
-        )
+        await site.write('orders', recordsOf(site, 100, 0, 1))
+        await site.write('orders', recordsOf(site, 1, 1000, 0, 'end'))
+        await site.runFor(1000)
+        assert.equal(counted(), 100)
+        assert.equal(site.events.filter(({ event }) => event === 'streams.time_outlier').length, 1)
+      }))
+
+    it(`close each window when its time comes, if they keep arriving ${where}`, () =>
+      Site.play('steady', async (site) => {
+        const counted = await startCounting(site, isPunctual, { quiet: '30s' })
+        for (let at = 1; at <= 16; at++) {
+          await site.write('orders', recordsOf(site, 1, 42_000, 0))
+          await site.runFor(5000)
+          assert.equal(counted(), Math.max(0, at - 8), `after ${5 * at} s`)
+        }
       }))
   }
+
+  it('find a row with time that the same fast host has written', () =>
+    Site.play('timed', async (site) => {
+      for (const name of ['rows', 'orders', 'out']) await site.create(name, 1)
+      const records = recordsOf(site, 50, 120_000, 1000)
+      for (const name of ['rows', 'orders']) await site.write(name, records)
+      const shop = app('shop', (t) => {
+        const rows = t.table('rows', topicOf('rows'), { time: (_, __, one) => one.timestampMs })
+        t.stream(topicOf('orders'))
+          .lookup(rows, (order, row) => row - order)
+          .to(topicOf('out'))
+      })
+      await site.start('a', () => shop)
+      assert.deepEqual(await site.read('out', 50), Array(50).fill(['a', 0]))
+    }))
 
   for (const [count, stepMs, pauseMs] of [
     [1, 0, 7000],

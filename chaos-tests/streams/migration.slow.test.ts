@@ -22,6 +22,7 @@ const counter = (key: Codec<unknown>) => () => {
       'count',
       topic('in', { key, value: json<number>() }),
       {
+        partitioner: 'any',
         state: json<number>(),
         onTimer: ({ key, state, send }) => send(out, nameOf(key), -state.get()!),
       },

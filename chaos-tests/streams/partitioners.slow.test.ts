@@ -1,9 +1,12 @@
 /** Tests topics with another partitioner, however the partitions are assigned. */
 import assert from 'node:assert/strict'
 import { variants } from '../../base/testing/test-run.ts'
+import { GroupMember } from '../../libraries/client/group-member.ts'
 import { crc32, partitionForKey } from '../../libraries/client/partitioner.ts'
 import { app, json, string, topic } from '../../libraries/streams/app.ts'
 import type { Definition } from '../../libraries/streams/graph/definition.ts'
+import { metadataOf } from '../../libraries/streams/offset-metadata.ts'
+import { committedPositions } from '../../libraries/streams/predecessors.ts'
 import { Site, type Written } from './backlog/site.ts'
 
 const PARTITIONS = 3
@@ -18,63 +21,104 @@ const recordsOf = (value: number, partitionOf: typeof usual, length = KEY_COUNT)
     partition: partitionOf(id),
   }))
 }
-const shop = (rows: string) => () =>
-  app('shop', (t) => {
-    t.stream(topicOf('orders'))
-      .keyBy('by-key', (_, key) => key, string)
-      .leftLookup(t.table(rows, topicOf(rows)), (_, row) => row ?? 0)
-      .to(topicOf('out'))
-  })
+const shop =
+  (rows: string, options = {}) =>
+  () =>
+    app('shop', (t) => {
+      t.stream(topicOf('orders'))
+        .keyBy('by-key', (_, key) => key, string)
+        .leftLookup(t.table(rows, topicOf(rows), options), (_, row) => row ?? 0)
+        .to(topicOf('out'))
+    })
 
-async function prepare(site: Site, processCount: number): Promise<void> {
+async function prepare(site: Site): Promise<void> {
   for (const name of ['rows', 'copy'])
     await site.create(name, PARTITIONS, { 'cleanup.policy': 'compact' })
   for (const name of ['orders', 'out']) await site.create(name, PARTITIONS)
   await site.write('rows', recordsOf(1, custom))
-  for (let at = 0; at < processCount; at++) await site.start(`p${at}`, shop('rows'))
-  await site.runFor(10_000)
 }
 
 const sumOf = async (site: Site, count: number) => {
   return (await site.read('out', count)).reduce((sum, [, value]) => sum + (value as number), 0)
 }
 
-const isReported = ({ running }: Site) =>
-  [...running.values()].every((run) => run.health().status === 'degraded')
+/** Returns the errors of the processes that have stopped for a misplaced key. */
+const reasonsOf = ({ running }: Site) =>
+  [...running.values()].flatMap((run) => run.health().reason?.match(/.*its key .*/s) ?? [])
+const isStopped = (site: Site) => reasonsOf(site).length > 0
 
 describe('a table with another partitioner', () => {
-  for (const processCount of variants([1, PARTITIONS])) {
-    it(`is reported by each of ${processCount} processes, also after a restart`, () =>
-      Site.play('stopped', async (site) => {
-        await prepare(site, processCount)
-        await site.write('orders', recordsOf(0, usual))
+  it('stops each start, and matches every order once it is global', () =>
+    Site.play('stopped', async (site) => {
+      await prepare(site)
+      await site.write('orders', recordsOf(0, usual))
+      for (const name of ['first', 'second']) {
+        const run = await site.start(name, shop('rows'))
         await site.runFor(2000)
-        assert.ok(isReported(site))
-        const first = site.running.get('p0')!
-        assert.match(
-          await site.all.ask(first.metrics()),
-          /misplaced_records_total\{.*"rows"\} [1-9]/,
-        )
-        assert.ok(first.health().reason!.includes("t.table('rows-all', rows, { global: true })"))
-        assert.ok(site.events.some(({ event }) => event === 'streams.key_misplaced'))
-        for (const name of [...site.running.keys()]) await site.stop(name)
-        const run = await site.start('later', shop('rows'))
-        assert.ok(isReported(site))
-        assert.match(await site.all.ask(run.metrics()), /keys_misplaced\{.*"rows"\} 1/)
-      }))
+        assert.match(run.health().reason!, /t.table\('rows-all', rows, \{ global: true \}\)/)
+      }
+      const global = app('shop', (t) => {
+        t.stream(topicOf('orders'))
+          .keyBy('by-key', (_, key) => key, string)
+          .leftLookup(t.table('rows-all', topicOf('rows'), { global: true }), (_, row) => row ?? 0)
+          .to(topicOf('out'))
+      })
+      await site.start('third', () => global)
+      assert.equal(await sumOf(site, KEY_COUNT), KEY_COUNT)
+    }))
 
-    it(`does not stop ${processCount} processes once it has been written again`, () =>
-      Site.play('rewritten', async (site) => {
-        await prepare(site, processCount)
-        await site.write('rows', recordsOf(2, usual))
-        await site.write('orders', recordsOf(0, usual, 3 * KEY_COUNT))
-        assert.equal(await sumOf(site, 3 * KEY_COUNT), 2 * KEY_COUNT)
-      }))
-  }
+  it("stops a stream with librdkafka's partitioner, which matches every row after keyBy", () =>
+    Site.play('mixed', async (site) => {
+      for (const name of ['rows', 'orders', 'out', 'dead']) await site.create(name, PARTITIONS)
+      await site.write('rows', recordsOf(1, usual))
+      await site.write(
+        'orders',
+        recordsOf(0, (id) => crc32(Buffer.from(`user ${id}`)) % PARTITIONS),
+      )
+      const direct = (hasKeyBy: boolean) => () =>
+        app('shop', (t) => {
+          const orders = t.stream(topicOf('orders'), { deadLetter: 'dead' })
+          ;(hasKeyBy ? orders.keyBy('orders-by-key', (_, key) => key, string) : orders)
+            .leftLookup(t.table('rows', topicOf('rows')), (_, row) => row ?? 0)
+            .to(topicOf('out'))
+        })
+      await site.start('first', direct(false))
+      await site.runFor(2000)
+      assert.match(reasonsOf(site)[0]!, /t.stream\(orders\).keyBy\('orders-by-key'/)
+      await site.start('second', direct(true))
+      const found = await site.read('out', KEY_COUNT)
+      assert.deepEqual(
+        found.map(([, row]) => row),
+        Array(KEY_COUNT).fill(1),
+      )
+    }))
+
+  it('does not start on state in which an earlier run has noted a misplaced key', () =>
+    Site.play('noted', async (site) => {
+      await prepare(site)
+      await site.start('first', shop('copy'))
+      await site.write('copy', recordsOf(1, usual))
+      await site.runFor(2000)
+      await site.stop('first')
+      const positions = await site.all.ask(committedPositions(site.client, shop('copy')()))
+      const member = new GroupMember(site.client, { group: 'shop', topics: ['copy'] })
+      const noted = positions
+        .filter((one) => one.topic === 'copy')
+        .map((one) => {
+          return { ...one, metadata: metadataOf('shop', { ...one, keys: { misplacedBy: 'java' } }) }
+        })
+      await site.all.ask(member.join())
+      await site.all.ask(member.commit(noted))
+      await site.all.ask(member.close())
+      await assert.rejects(site.start('second', shop('copy')), /an earlier key of copy/)
+      await site.write('orders', recordsOf(0, usual))
+      await site.start('third', shop('copy', { partitioner: 'java' }))
+      assert.equal(await sumOf(site, KEY_COUNT), KEY_COUNT)
+    }))
 
   it('is copied with the latest row of each key by the program that the manual recommends', () =>
     Site.play('copied', async (site) => {
-      await prepare(site, 0)
+      await prepare(site)
       await site.write('rows', recordsOf(2, usual, KEY_COUNT / 3))
       await site.runFor(10)
       await site.write('rows', [
@@ -82,7 +126,7 @@ describe('a table with another partitioner', () => {
       ])
       await site.start('copier', () =>
         app('copier', (t) => {
-          t.table('rows', topicOf('rows'))
+          t.table('rows', topicOf('rows'), { partitioner: 'any' })
             .updates({ every: 'record' })
             .keyBy('by-key', (_, key) => key, string)
             .to(topicOf('copy'))
@@ -113,20 +157,20 @@ describe('misplaced keys whose state another process has', () => {
     })
   const count = () => app('shop', (t) => void t.stream(keyed('orders')).count('n'))
 
-  /** Returns whether every process reports them, and keeps running. */
+  /** Returns whether a process has stopped for them. */
   async function play(site: Site, build: () => Definition, processes: number, orders: Written[]) {
-    for (let at = 0; at < processes; at++) await site.start(`p${at}`, build)
+    for (let at = 0; at < processes && !isStopped(site); at++) await site.start(`p${at}`, build)
     await site.runFor(10_000)
     for (let round = 0; round < 2; round++) {
-      await site.write('orders', orders)
+      if (orders.length > 0) await site.write('orders', orders)
       await site.runFor(2000)
     }
-    return isReported(site)
+    return isStopped(site)
   }
 
   for (const processes of variants([COUNT, COUNT / 2])) {
     // CRC-32 is linear, so all the rows that a partition looks for are in a single other one.
-    it(`are reported by ${processes} processes if the table has spaces and CRC-32`, () =>
+    it(`stop one of ${processes} processes if the table has spaces and CRC-32`, () =>
       Site.play('spaces', async (site) => {
         for (const name of ['rows', 'orders', 'out']) await site.create(name, COUNT)
         const spaced = ids.map((id) => `{"region": "eu", "id": ${id}}`)
@@ -134,7 +178,7 @@ describe('misplaced keys whose state another process has', () => {
         assert.ok(await play(site, lookup, processes, written(compact, murmur)))
       }))
 
-    it(`are reported by ${processes} processes if two producers share a stream`, () =>
+    it(`stop one of ${processes} processes if two producers share a stream`, () =>
       Site.play('shared', async (site) => {
         await site.create('orders', COUNT)
         const orders = compact.flatMap((key) => [murmur, crc].flatMap((one) => written([key], one)))
@@ -143,7 +187,7 @@ describe('misplaced keys whose state another process has', () => {
   }
 
   for (const processes of variants([1, COUNT / 2])) {
-    it(`are reported by ${processes} processes if one stream of a join has spaces and CRC-32`, () =>
+    it(`stop one of ${processes} processes if one stream of a join has spaces and CRC-32`, () =>
       Site.play('joined', async (site) => {
         for (const name of ['rows', 'orders', 'out']) await site.create(name, COUNT)
         const spaced = ids.map((id) => `{"region": "eu", "id": ${id}}`)
@@ -158,14 +202,13 @@ describe('misplaced keys whose state another process has', () => {
       }))
   }
 
-  it('are not reported if CRC-32 fills a topic that was empty at the start', () =>
+  it('stop nothing if CRC-32 fills a topic that was empty at the start', () =>
     Site.play('empty', async (site) => {
       await site.create('orders', COUNT)
-      await play(site, count, 2, written(compact, crc))
-      assert.ok(site.events.every(({ event }) => event !== 'streams.key_misplaced'))
+      assert.ok(!(await play(site, count, 2, written(compact, crc))))
     }))
 
-  it('are reported by all processes if only one has read such a key', () =>
+  it('stop a process even if there is only one', () =>
     Site.play('single', async (site) => {
       await site.create('orders', COUNT)
       await site.write('orders', written(compact, murmur))
@@ -175,8 +218,7 @@ describe('misplaced keys whose state another process has', () => {
         2,
         written(['1'], (key) => (murmur(key) + 1) % COUNT),
       )
-      await site.runFor(30_000)
-      assert.ok(isReported(site))
+      assert.ok(isStopped(site))
     }))
 
   it('do not change the partitioner that an earlier run has chosen', () =>
@@ -186,11 +228,10 @@ describe('misplaced keys whose state another process has', () => {
       await site.write('rows', written(few, crc))
       await site.start('p', lookup)
       await site.stop('p')
-      await site.write(
-        'rows',
-        written(['1'], (key) => (crc(key) + 1) % COUNT),
-      )
-      assert.ok(await play(site, lookup, 1, written(few, murmur)))
+      assert.ok(!(await play(site, lookup, 1, written(few, murmur))))
       assert.equal(await sumOf(site, 12), 12)
+      await site.stop('p0')
+      await site.write('rows', written(compact, murmur))
+      assert.ok(await play(site, lookup, 1, []))
     }))
 })

@@ -39,7 +39,9 @@ const shop = app('shop', (t) => {
     visits: stream.window(session('2s', KEPT)).count('visits'),
   }
 })
-const counter = app('counter', (t) => ({ counts: t.stream(sales).count('counts') }))
+const counterOf = (options: { partitioner?: 'any' }) =>
+  app('counter', (t) => ({ counts: t.stream(sales, options).count('counts') }))
+const counter = counterOf({})
 
 const storesOf = (run: Run) => run.queries.storesOf(shop.made, run.remote)
 const countsOf = (run: Run) => run.queries.storesOf(counter.made, run.remote).counts
@@ -145,9 +147,9 @@ async function playEvents(site: Site, random: SimRandom) {
   if (failures.length > 0) throw failures[0]
 }
 
-async function twoCounters(site: Site) {
+async function twoCounters(site: Site, own = counter) {
   await site.create('sales', PARTITIONS)
-  return [await site.start('a', () => counter), await site.start('b', () => counter)]
+  return [await site.start('a', () => own), await site.start('b', () => own)]
 }
 
 describe('queries across instances', () => {
@@ -184,9 +186,17 @@ describe('queries across instances', () => {
       assert.deepEqual((await site.all.ask(rows)).map(({ key }) => key).sort(), keys.sort())
     }))
 
-  it('finds misplaced keys, once they are known', () =>
+  it('offers no watch(), which would report only the keys of this instance', () =>
+    Site.play('watch', async (site) => {
+      const [run] = await twoCounters(site)
+      assert.ok(!('watch' in countsOf(run!)))
+      assert.ok('watch' in run!.queries.storesOf(counter.made).counts)
+    }))
+
+  it("finds keys in any partition if 'any' is declared", () =>
     Site.play('misplaced', async (site) => {
-      const runs = await twoCounters(site)
+      const own = counterOf({ partitioner: 'any' })
+      const runs = await twoCounters(site, own)
       await site.write(
         'sales',
         Array.from({ length: 60 }, (_, value) => ({ key: `${value}`, value })),
@@ -196,9 +206,11 @@ describe('queries across instances', () => {
         'sales',
         KEYS.map((key) => ({ key, value: 0, partition: 0 })),
       )
-      await site.runFor(31_000)
-      for (const run of runs)
-        for (const key of KEYS) assert.equal(await site.all.ask(countsOf(run).get(key)), 1)
+      await site.runFor(1000)
+      for (const run of runs) {
+        const { counts } = run.queries.storesOf(own.made, run.remote)
+        for (const key of KEYS) assert.equal(await site.all.ask(counts.get(key)), 1)
+      }
     }))
 
   it('finds a key on an instance that has not seen the partitioner', () =>

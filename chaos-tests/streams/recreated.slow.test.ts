@@ -42,14 +42,16 @@ describe('a recreated topic', () => {
           const start = async () => {
             for (const name of ['a', 'b']) await site.start(name, shop(kind))
           }
-          for (const name of ['rows', 'orders', 'out', 'counts']) await site.create(name, 2)
+          const configs = kind === 'global table' ? { 'cleanup.policy': 'compact' } : {}
+          await site.create('rows', 2, configs)
+          for (const name of ['orders', 'out', 'counts']) await site.create(name, 2)
           await site.write('rows', recordsOf(20))
           await start()
           await site.runFor(5000)
           if (!isRunning) for (const name of ['a', 'b']) await site.stop(name)
           await site.all.ask(deleteTopic(remoteRequests(site.client), 'rows'))
           await site.runFor(gapMs ?? 0)
-          await site.create('rows', 2)
+          await site.create('rows', 2, configs)
           await site.write('rows', recordsOf(10))
           if (!isRunning) await start()
           await site.runFor(5000)

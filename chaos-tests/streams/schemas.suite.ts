@@ -74,10 +74,10 @@ describe('a stream application with schema codecs', () => {
     }
     const options = { brokers: cluster.bootstrap, log, handleSignals: false }
     const outputs = ['sums', 'prices', 'totals']
-    await client.admin.createTopics(['orders', 'fees', 'taxes', 'dead', ...outputs], {
+    await client.admin.createTopics(['orders', 'fees', 'dead', ...outputs], {
       partitions: 1,
     })
-    await client.admin.createTopics(['unused'], {
+    await client.admin.createTopics(['unused', 'taxes'], {
       partitions: 1,
       configs: { 'cleanup.policy': 'compact' },
     })

@@ -108,26 +108,6 @@ describe('a table', () => {
       await assertFound(site, 100)
     })
   })
-
-  it('reports the records that retention has removed if it is global', async () => {
-    const global = app('global', (t) => {
-      const people = t.table('people', users, { global: true })
-      t.stream(orders)
-        .lookup(people, (_, row) => row)
-        .to(out)
-    })
-    await Site.play('global', async (site) => {
-      await create(site, 1)
-      await site.write('users', rowsOf(100))
-      await expire(site, 'users', 90)
-      await site.start('a', () => global)
-      const dropped = { operator: 'users', reason: 'retention', count: 90 }
-      assert.deepEqual(
-        site.events.filter(({ event }) => event === 'streams.records_dropped'),
-        [{ event: 'streams.records_dropped', ...dropped }],
-      )
-    })
-  })
 })
 
 describe('an application', () => {

@@ -1,7 +1,10 @@
 /** Reads all partitions of the topics of global tables, outside the consumer group. */
 
+import { UserError } from '../../base/errors.ts'
+import { commandOf } from '../../base/shell-command.ts'
 import { Fetcher } from '../client/fetcher.ts'
 import { QUIET_MS, type RunContext } from './run-context.ts'
+import { topicSetting } from './topic-setting.ts'
 import { TopicIds } from './topic-watch.ts'
 
 const POLL_MS = 200
@@ -23,9 +26,10 @@ export class GlobalReader {
     })
   }
 
-  /** Reads the rows that the topics have now. Like `poll`, throws KafkaError or ClientError. */
+  /** Reads the rows that the topics have now. Throws UserError, KafkaError or ClientError. */
   async catchUp(): Promise<void> {
     await this.#assign()
+    for (const topic of this.#run.tasks.globals.topics) await this.#checkCompacted(topic)
     const ends = await Promise.all(
       this.#consumer.positions().map(({ topic, partition }) => {
         return this.#consumer.offset(topic, partition, 'latest')
@@ -60,10 +64,25 @@ export class GlobalReader {
     }
     if (added.length === 0) return
     await this.#consumer.assign([...known, ...added])
-    for (const { topic, partition, offset } of this.#consumer.positions()) {
-      const isAdded = added.some((one) => one.topic === topic && one.partition === partition)
-      const isMissed = isAdded && offset > 0 && !this.#run.topics.facts.isCompacted(topic)
-      if (isMissed) this.#run.tasks.drops.add(topic, 'retention', offset)
+  }
+
+  /** A global table has no changelog, so a start would not find the rows that retention deletes. */
+  async #checkCompacted(topic: string): Promise<void> {
+    const policy = await topicSetting(this.#run.cluster, topic, 'cleanup.policy')
+    if (policy === 'compact') return
+    let reason = `has cleanup.policy=${policy}`
+    if (policy == null) {
+      const own = this.#consumer.positions().filter((one) => one.topic === topic)
+      const starts = own.map((one) => this.#consumer.offset(topic, one.partition, 'earliest'))
+      if ((await Promise.all(starts)).every((offset) => offset === 0)) return
+      reason = 'has lost records, and its policy cannot be read without the DescribeConfigs ACL'
     }
+    const flags = ['--config', 'cleanup.policy=compact']
+    throw new UserError(
+      `a global table needs a compacted topic, but ${topic} ${reason}. Write any deleted rows ` +
+        `again after you run: ${commandOf('npx odradek topic alter', [topic], flags)}`,
+      1,
+      { code: 'conflict' },
+    )
   }
 }

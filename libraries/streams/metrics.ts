@@ -6,7 +6,6 @@ import type { Calls } from './flow/calls/calls.ts'
 import type { Outcome } from './partition.ts'
 import type { Drops } from './tasks/drops.ts'
 import type { Input } from './tasks/input.ts'
-import type { KeyCheck } from './tasks/key-check.ts'
 
 /** A counter with one label. */
 class Tally<K extends string = string> {
@@ -30,7 +29,6 @@ export interface Shown {
   readonly partitions: readonly Input[]
   readonly calls: Pick<Calls, 'slow'>
   readonly drops: Pick<Drops, 'counts'>
-  readonly keyChecks: ReadonlyMap<string, Pick<KeyCheck, 'misplacedCount' | 'problem'>>
 }
 
 /** Returns the application's metric families. Every sample has an `app` label. */
@@ -80,22 +78,6 @@ export function familiesOf(app: string, stats: AppMetrics, shown: Shown): Metric
         for (const { operator, reason, count } of shown.drops.counts) {
           emit({ app, operator, reason }, count)
         }
-      },
-    },
-    {
-      name: 'odradek_streams_misplaced_records_total',
-      type: 'counter',
-      help: 'Records whose key does not follow the partitioner or the order of JSON properties.',
-      collect: (emit) => {
-        for (const [topic, check] of shown.keyChecks) emit({ app, topic }, check.misplacedCount)
-      },
-    },
-    {
-      name: 'odradek_streams_keys_misplaced',
-      type: 'gauge',
-      help: '1 if a misplaced key of the topic has reached state, in any process or earlier run.',
-      collect: (emit) => {
-        for (const [topic, { problem }] of shown.keyChecks) emit({ app, topic }, problem ? 1 : 0)
       },
     },
     {

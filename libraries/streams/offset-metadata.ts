@@ -19,11 +19,17 @@ type EncodedNotes = Notes & { readonly tie?: string }
 const METADATA = /^(\S*(?: -?\d+)+)(?: ([{z].*))?$/s
 
 export function metadataOf(transactionalId: string, progress: Progress): string {
-  const { timeMs = -1, reachedMs = -1, processed, delayMs = -1, keys } = progress
+  const { timeMs = -1, reachedMs = -1, processed, delayMs = -1, keys, isFirstBacklog } = progress
   const { toOffset = -1, last, hasNoTie } = processed ?? {}
   const { loggedAs, loops, followers, samples, reports, ahead, isPinned, keyDefaults } = progress
   const tie = hasNoTie ? undefined : last?.tie
-  const ofStores = { loggedAs, isPinned, keyDefaults, ...migrationNotesOf(progress) }
+  const ofStores = {
+    loggedAs,
+    isPinned,
+    keyDefaults,
+    isFirstBacklog,
+    ...migrationNotesOf(progress),
+  }
   const json = JSON.stringify({ ...ofStores, loops, followers, samples, reports, ahead, tie, keys })
   const notes = json === '{}' ? -1 : digitsOf(json)
   const sorted = [toOffset, last?.ms ?? -1, last?.offset ?? -1]

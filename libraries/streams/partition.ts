@@ -38,7 +38,7 @@ export type KeyDefaults = Readonly<Record<string, number>>
 export interface KeyNotes {
   /** The partitioner that the program declared at the time. */
   readonly declared?: string | undefined
-  /** The partitioner that some key did not follow. */
+  /** The partitioner that some key in the state does not follow. Only stored notes have it. */
   readonly misplacedBy?: string
   readonly orders?: readonly PropertyOrder[]
 }
@@ -62,6 +62,8 @@ export interface Notes extends MigrationNotes {
   readonly keyDefaults?: Readonly<Record<string, KeyDefaults>>
   /** Tells admin clients that the topic must not gain partitions. */
   readonly isPinned?: true | undefined
+  /** Set until the lookups have passed the rows that a table had at the first start. */
+  readonly isFirstBacklog?: true
 }
 
 export interface Position extends TopicPartition, Notes {

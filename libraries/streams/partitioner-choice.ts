@@ -40,7 +40,9 @@ export class PartitionerChoice {
     this.#cluster = cluster
     this.#part = part
     this.#topology = topology
-    this.#topics = part.sources.flatMap(({ source }) => (source!.isOwn ? [] : [source!.topic]))
+    // A table decides, because a stream is easier to repartition, and stops before it misses a row.
+    const sources = part.sources.toSorted((a, b) => Number(!a.store) - Number(!b.store))
+    this.#topics = sources.flatMap(({ source }) => (source!.isOwn ? [] : [source!.topic]))
     this.hasRepartitionTopic = this.#topics.length < part.sources.length
     this.hasUnknownPlacement = part.sources.some(({ source }) => source!.partitioner === 'any')
   }

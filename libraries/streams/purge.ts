@@ -40,7 +40,7 @@ export class Purge {
     const stores = run.app.parts.flatMap((part) => part.stores.map(({ store }) => store!))
     this.#run = run
     this.#windowed = stores.filter(({ retentionMs }) => retentionMs !== undefined)
-    this.#logOnce = new Warnings(run.cluster.clock, run.options.log).warnOnce
+    this.#logOnce = new Warnings(run.options.log).warnOnce
     this.#topics = new Set(sources.flatMap(({ isOwn, topic }) => (isOwn ? [topic.name] : [])))
     this.#lastMs = run.cluster.clock.monotonicMs()
   }

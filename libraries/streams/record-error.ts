@@ -27,13 +27,15 @@ export class TooLarge extends Error {
   }
 }
 
-/** A key contradicts the partitioner that the program has declared. */
+/** A key contradicts the partitioner that the program has declared, or that was inferred. */
 export class MisplacedKey extends Error {
   readonly remedy: string
+  readonly isDeclared: boolean
 
-  constructor(message: string, remedy: string) {
+  constructor(message: string, remedy: string, isDeclared: boolean) {
     super(message)
     this.remedy = remedy
+    this.isDeclared = isDeclared
   }
 }
 
@@ -110,16 +112,19 @@ export class RecordError extends Error {
 export function withAdvice(error: RecordError, input: string): Error {
   const { failed, cause, message } = error
   const name = failed.position?.topic.endsWith('-repartition') ? failed.operator : input
-  const orElse = `or set a dead-letter topic: { deadLetter: '${name}-dead' }`
+  let orElse = `, or set a dead-letter topic: { deadLetter: '${name}-dead' }`
   let advice = 'Fix the function that failed'
   if (cause instanceof TooLarge) advice = 'Write smaller values, raise max.message.bytes'
   if (cause instanceof Unreadable) advice = 'Read the topic with the codec that it was written with'
   if (cause instanceof BadTime) advice = 'Check the clocks of its producer and of this machine'
-  if (cause instanceof MisplacedKey) advice = `${cause.remedy}. Otherwise, fix the producer`
+  if (cause instanceof MisplacedKey) {
+    advice = cause.remedy
+    orElse = `. To skip such records, declare the partitioner and { deadLetter: '${name}-dead' }`
+  }
   const status = 'It had no effect and will be retried after a restart.'
   const code = cause instanceof Unreadable ? 'undecodable' : 'handler_failed'
   const at = failed.position ?? { topic: input, partition: -1, offset: -1 }
-  return new ProcessingError(`${message}. ${status} ${advice}, ${orElse}`, at, cause, code)
+  return new ProcessingError(`${message}. ${status} ${advice}${orElse}`, at, cause, code)
 }
 
 /** Logs that a record is being sent to the dead-letter topic. */

@@ -117,9 +117,7 @@ export class Run implements RunContext {
     if (this.tasks.partitions.length > 0 && !this.#assignment.membership.member.lease.isHeld()) {
       return { isReady: false, status: 'disconnected', reason: 'the group session has expired' }
     }
-    const problems = [...this.tasks.keyChecks.values()].flatMap(({ problem }) => problem ?? [])
-    if (problems.length === 0) return { isReady: true, status: 'running' }
-    return { isReady: true, status: 'degraded', reason: problems.join('\n') }
+    return { isReady: true, status: 'running' }
   }
 
   get isClosed(): boolean {

@@ -1,7 +1,7 @@
 /** The options and the result of starting an application. */
 import type { LibraryOptions } from '../client/options/connection-options.ts'
 import type { Duration } from '../client/options/duration.ts'
-import type { StoresOf } from './tasks/queries.ts'
+import type { AllStoresOf, StoresOf } from './tasks/queries.ts'
 
 /** Options for `App.start`. */
 export interface StartOptions extends LibraryOptions {
@@ -34,10 +34,9 @@ export interface StartOptions extends LibraryOptions {
 }
 
 export interface AppHealth {
-  /** True if the status is 'running' or 'degraded'. */
+  /** True if the status is 'running'. */
   readonly isReady: boolean
-  /** A 'degraded' application is running, but misplaced keys may make its results wrong. */
-  readonly status: 'running' | 'degraded' | 'disconnected' | 'closed' | 'failed'
+  readonly status: 'running' | 'disconnected' | 'closed' | 'failed'
   /** Explains the status, and names the remedy. */
   readonly reason?: string
 }
@@ -47,10 +46,10 @@ export interface Running<R = unknown> {
   /** Interactive queries on the tables that the `build` function returned. */
   readonly stores: StoresOf<R>
   /**
-   * Works like `stores`, but `get` and `entries` cover the partitions of all instances. This
+   * Works like `stores`, but covers the partitions of all instances, and has no `watch`. This
    * instance keeps a copy of each other partition that it is asked for.
    */
-  readonly allStores: StoresOf<R>
+  readonly allStores: AllStoresOf<R>
   /** Returns the application's metrics in the Prometheus text format. */
   metrics(): Promise<string>
   /** Returns the state of this instance, without sending a request. */

@@ -22,6 +22,7 @@ import type { SchemaWaiter } from './stores/schema-codecs.ts'
 import { canHaveSpellings, Spellings, spellingsIn } from './stores/spellings.ts'
 import type { Store } from './stores/store.ts'
 import { sourceOf } from './stores/store-form.ts'
+import { lastKeysSourceOf, needsLastKeys } from './tasks/first-backlog.ts'
 import { loadStore } from './tasks/load.ts'
 import { builtKeyOf, followerIn, type Topology, topologyTopicOf } from './topology.ts'
 
@@ -68,6 +69,12 @@ export async function loadStores(
     return [store!.name, { ...own, samples, keyCheck, ...(backfill && { backfill }) }] as const
   })
   const stores = new Map<string, LoadedStore>(await Promise.all(loaded))
+  for (const table of storesWith(app, position.topic)) {
+    if (!needsLastKeys(app, table, position)) continue
+    const source = lastKeysSourceOf(topicSourceOf(table.store!, access.waiter))
+    const lastKeys = await access.open(source, position.partition)
+    stores.set(table.name!, { ...stores.get(table.name!)!, lastKeys })
+  }
   // Plain JSON always encodes a key in the same way, so its stores need no scan.
   const scanned = storesWith(app, position.topic)
     .map(({ store }) => store!)

@@ -101,10 +101,10 @@ export class ClusterTopics implements TopicFacts {
   /** Finds the tables that can lose rows. Call this once, before the topics are created. */
   async readRetention(): Promise<void> {
     const stores = this.#app.parts.flatMap((part) => part.stores.map(({ store }) => store!))
-    for (const store of [...this.#app.globals, ...stores.filter(({ isCopy }) => isCopy)]) {
+    for (const store of stores.filter(({ isCopy }) => isCopy)) {
       const policy = await topicSetting(this.#cluster, store.changelog, 'cleanup.policy')
       if (policy === 'compact') this.#compacted.add(store.changelog)
-      const backup = store.isGlobal ? undefined : this.backupOf(store)
+      const backup = this.backupOf(store)
       if (backup !== undefined) this.#maxBytes.set(backup, undefined)
     }
   }

@@ -3,6 +3,7 @@
 import { topicExists } from '../client/admin/setup.ts'
 import { CHECKPOINTS_SUFFIX, conflict, growthAdvice } from '../client/admin/stream-apps.ts'
 import type { Cluster, TopicOptions } from '../client/cluster.ts'
+import { deadlinesOf } from './erasure.ts'
 import { isUnknownTopic, missingTopic } from './error-messages.ts'
 import { type Definition, hasState } from './graph/definition.ts'
 import { ownTopics, rowTopicsOf } from './graph/topics.ts'
@@ -39,11 +40,14 @@ export async function prepareTopics(
     if (dead !== undefined) await prepareDead(cluster, dead, calls?.name ?? app.name)
   }
   const rowTopics = rowTopicsOf(app)
+  const deadlines = await deadlinesOf(cluster, app)
   for (const own of ownTopics(app, (one) => counts.get(one), backupOf)) {
     const { name, partitions } = own
     // Without the ACLs for its settings, a topic's size limit cannot be raised after its creation.
     const isFixed = rowTopics.includes(name) && (await hasHiddenSettings(cluster, name))
-    await prepareInternalTopic(cluster, own, isFixed ? ANY_SIZE : undefined)
+    const deadline = deadlines.get(name)
+    const inherited = deadline && { [deadline.setting]: String(deadline.lagMs) }
+    await prepareInternalTopic(cluster, own, isFixed ? { ...ANY_SIZE, ...inherited } : inherited)
     const count = await partitionsOfMade(cluster, name)
     if (count === partitions) continue
     const mismatch = mismatchOf(app, name, count, partitions)

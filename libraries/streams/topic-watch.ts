@@ -1,6 +1,7 @@
 /** Detects input topics that gain partitions or are deleted while the application runs. */
 import { ZERO_UUID } from '../../base/wire/schema.ts'
 import type { Cluster } from '../client/cluster.ts'
+import { enforceDeadlines } from './erasure.ts'
 import { type Definition, inputsOf } from './graph/definition.ts'
 import { internalTopicsOf } from './graph/topics.ts'
 import type { TopicPartition } from './partition.ts'
@@ -91,6 +92,7 @@ export class TopicWatch {
     // In an outage, the retries of one would pile up behind each failure of the other.
     await this.facts.readLimits()
     await this.facts.readPartitioners()
+    await enforceDeadlines(this.#cluster, this.#app)
   }
 
   async #countOf(topic: string): Promise<number> {

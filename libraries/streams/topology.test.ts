@@ -361,7 +361,7 @@ describe('libraries/streams/topology', () => {
     it(`stops a release that changes or removes a default in the keys of a ${kind}`, async () => {
       const version = (key: Codec<object>) =>
         app('shop', (t) => void build(t, topic('a', { key, value: json<number>() })))
-      const d = driver(version(regional('eu')))
+      const d = driver(version(regional('eu')), { partitions: 1 })
       await d.send(a, '{"id":1}', 1)
       await d.upgrade(version(regional('eu')))
       for (const key of [regional('us'), regional(), json<object>()]) {

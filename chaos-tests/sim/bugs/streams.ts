@@ -1,5 +1,5 @@
 /** The deliberate bugs of the streams library. */
-import { always, never, omit, rewrite, value } from '../mutations.ts'
+import { always, never, omit, value } from '../mutations.ts'
 
 const STREAMS = 'chaos-tests/streams/model.test.js'
 const FOREIGN = 'chaos-tests/streams/foreign.slow.test.js'
@@ -22,9 +22,9 @@ export const STREAMS_BUGS = [
   },
   {
     id: 'streams-repeat-timer',
-    name: 'a timer from 1970 skips past the present',
+    name: 'a timer from 1970 repeats until the present',
     file: 'libraries/streams/flow/calls/each.js',
-    mutation: rewrite('@ * @', '$1 * $2 * 2'),
+    mutation: never,
     test: OUTLIERS,
   },
   {

@@ -96,8 +96,9 @@ export function playBacklog(seed: number): Promise<void> {
     const program = new Program(random)
     site.lines.push(`seed ${seed}: ${program}`)
     const partitions = random.between(2, PARTITIONS_MAX)
-    for (const name of ['events', 'others', 'rates', 'prices', 'results'])
+    for (const name of ['events', 'others', 'prices', 'results'])
       await site.create(name, partitions)
+    await site.create('rates', partitions, { 'cleanup.policy': 'compact' })
     const keys = Array.from({ length: KEYS }, (_, at) => `k${at}`)
     await site.write(
       'rates',

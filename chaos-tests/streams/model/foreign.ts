@@ -112,7 +112,7 @@ async function copied(key: Codec<Key>, write: (d: Driver) => Promise<void>, name
   const copy = topic(`${name}-copy`, { key, value: bytes })
   const d = driver(
     app('copier', (t) => {
-      t.table('rows', topic(name, { key, value: bytes }))
+      t.table('rows', topic(name, { key, value: bytes }), { partitioner: 'any' })
         .updates({ every: 'record' })
         .keyBy('by-key', inOrder, key, bytes)
         .to(copy)
@@ -144,27 +144,30 @@ export async function playForeign(seed: number): Promise<boolean> {
     }
   }
   const run = async (isRepartitioned: boolean) => {
-    const releaseOf = (row: Codec<Row>, isRemedied = isRepartitioned) =>
-      app('shop', (t) => build(t, { form, key, row, isRepartitioned: isRemedied }))
+    const releaseOf = (row: Codec<Row>) =>
+      app('shop', (t) => build(t, { form, key, row, isRepartitioned }))
     const after = only<Row>('name', 'tier')
     // What a handler has put in its state has the schema of its release.
     const before = form === 'handler' ? after : only<Row>('name')
-    const d = driver(releaseOf(before, false), { partitions })
+    const d = driver(releaseOf(before), { partitions })
     const fill = async (name: 'people' | 'orders') => {
       await write(d, name)
       const rows = isRepartitioned ? await copied(key, (other) => write(other, name), name) : []
       for (const row of rows) await d.send(row.copy, row.key, row.value)
     }
-    await d.upgrade(releaseOf(before))
-    await fill('people')
-    await d.upgrade(releaseOf(after))
-    await fill('orders')
-    const isMisplaced = d.logFields.some(({ event }) => event === 'streams.key_misplaced')
-    const isAlike = producers.people === producers.orders && form !== 'keyBy' && form !== 'joinBy'
-    const hasOneOrder = first.spelling !== 'sorted' && producers.orders.spelling !== 'sorted'
-    const mustMatch = isAlike || form === 'global' || (partitions === 1 && hasOneOrder)
-    assert.ok(!(isMisplaced && isRepartitioned), `${what} is reported despite the remedy`)
-    if (isMisplaced && !mustMatch) return false
+    try {
+      await fill('people')
+      await d.upgrade(releaseOf(after))
+      await fill('orders')
+    } catch (error) {
+      const isUsual = ({ spelling, partitioner }: typeof first) =>
+        partitions === 1
+          ? spelling !== 'sorted'
+          : spelling === 'JavaScript' && partitioner === 'murmur2'
+      const mustMatch = form === 'global' || Object.values(producers).every(isUsual)
+      if (!isRepartitioned && !mustMatch && /its key /.test(`${error}`)) return false
+      throw new Error(`${what}: ${error}`, { cause: error })
+    }
     const results = new Map(d.read(out).map(({ key, value }) => [key, value]))
     for (let id = 0; id < KEY_COUNT; id++) {
       assert.deepEqual(results.get(id), { name: `p${id}`, tier: id }, `${what} has another row`)

@@ -79,6 +79,7 @@ export interface Expected {
   readonly sorted: readonly InputRecord[]
   readonly lines: readonly string[]
   readonly failureCount: number
+  readonly hasFailedJoin: boolean
 }
 
 export function expectedOf(
@@ -108,6 +109,7 @@ export function expectedOf(
     sorted: reference.sort(input),
     lines,
     failureCount: reference.failureCount,
+    hasFailedJoin: reference.hasFailedJoin,
   }
 }
 
@@ -163,12 +165,13 @@ export async function playModel(seed: number): Promise<Program> {
   const what = `seed ${seed}: ${program}; ${mode}, ${partitions} partitions, ${instances} instances`
   let pauseCount = 0
   for (let [rounds, calm] = [0, 0]; calm < CALM_ROUNDS + 3 * program.operators.length; rounds++) {
+    if (bench.failure !== undefined) break
     assert.ok(rounds < ROUNDS_MAX, `${what} does not come to rest`)
     const { activityCount } = bench
     await bench.round()
     if (calm > PROMPT_ROUNDS && bench.activityCount !== activityCount) pauseCount++
     calm = bench.activityCount === activityCount ? calm + 1 : 0
-    bench.advance(calm <= PROMPT_ROUNDS ? 10 : mode === 'skewed' ? 1_900_000 : 16_000)
+    bench.advance(calm <= PROMPT_ROUNDS ? 10 : mode === 'skewed' ? 1_900_000 : 70_000)
   }
   // Each sub-topology may wait for `quiet`, but not once for each of its results.
   assert.ok(
@@ -177,6 +180,9 @@ export async function playModel(seed: number): Promise<Program> {
   )
   const { unprocessed } = bench
   bench.crash()
+  // The library stops if it cannot undo the change for which a join has failed.
+  const mayStop = expected.hasFailedJoin || mode === 'too late'
+  if (mayStop && /cannot be undone/.test(`${bench.failure}`)) return program
   if (bench.failure !== undefined)
     throw new Error(`${what}: ${bench.failure}`, { cause: bench.failure })
   assert.deepEqual(unprocessed, [], `${what} has stalled`)

@@ -327,7 +327,11 @@ export class Program {
         const time = kind === 'timed table' && {
           time: (_: number, __: string, one: { timestampMs: number }) => one.timestampMs,
         }
-        return t.table(`${name}-${suffix}`, numbersIn(own), { ...read(own, kind), ...time })
+        return t.table(`${name}-${suffix}`, numbersIn(own), {
+          ...read(own, kind),
+          ...time,
+          backdate: false,
+        })
       }
       const mustDeclare = !this.operators.slice(at + 1).every((one) => ONE_INPUT.includes(one))
       const context = { t, name, mustDeclare, n: this.#numbers[at]!, later, table }

@@ -14,6 +14,8 @@ export interface Flow {
   readonly timed: Timed[]
   /** The tables whose rows some operator reads. */
   readonly readTables: Vertex[]
+  /** Whether a join of tables has failed for a change, at which the library may stop. */
+  hasFailedJoin: boolean
   /** Runs a step. If it throws RangeError, undoes it and runs the recovery instead. */
   step(run: () => void, recover?: () => void): void
   /** Runs a part of the current step that fails alone. Returns false if it has failed. */
@@ -35,8 +37,6 @@ export interface Link {
   readonly heldBack?: (eventMs: number) => number
   /** Whether `from` is a table that is only read. */
   readonly isRead?: boolean
-  /** Whether the records wait for an asynchronous call, or pass through a topic, on their way. */
-  readonly through?: 'call' | 'topic'
 }
 
 export class Vertex {
@@ -69,14 +69,6 @@ export class Vertex {
   get timedBefore(): number {
     const isTimed = (one: Vertex) => this.flow.timed.some(({ vertex }) => vertex === one)
     return Math.max(0, ...this.inputs.map(({ from }) => from.timedBefore + Number(isTimed(from))))
-  }
-
-  /** The highest number of asynchronous calls on a path that leads here from a topic. */
-  get callsBefore(): number {
-    const counts = this.inputs.map(({ from, through }) => {
-      return through === 'topic' ? 0 : from.callsBefore + Number(through === 'call')
-    })
-    return Math.max(0, ...counts)
   }
 
   isFedBy(source: Vertex): boolean {

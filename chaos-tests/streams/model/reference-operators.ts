@@ -37,19 +37,6 @@ const COUNT: Fold = {
   merge: (a, b) => Number(a) + Number(b),
 }
 
-/** Moves a timer that a record has set far in the past to the present, after 1,000 firings. */
-function skipRepeats(
-  timer: { dueMs?: number | undefined },
-  firedMs: number,
-  nowMs: number,
-  firedCount: number,
-): void {
-  if (timer.dueMs === undefined || timer.dueMs > nowMs || firedCount < 1000) return
-  const periodMs = timer.dueMs - firedMs
-  const missedCount = Math.floor((nowMs - timer.dueMs) / periodMs) + 1
-  timer.dueMs += missedCount * periodMs
-}
-
 export class Stream extends Vertex {
   /** Adds an operator, which passes its results to `out`. */
   pipe(make: (out: Push) => Push, ...links: Link[]): Stream {
@@ -73,9 +60,7 @@ export class Stream extends Vertex {
   }
 
   merge(other: Stream): Stream {
-    // A record that also takes the way through a topic waits for that one, and not for calls.
-    const direct: Link = { from: this, ...(other.isFedBy(this) && { through: 'topic' }) }
-    const merged = new Stream(this.flow, [direct, { from: other }])
+    const merged = new Stream(this.flow, [{ from: this }, { from: other }])
     // A record that reaches an operator both directly and through a topic takes the direct way
     // first, in a step of its own.
     const alone: Push = (...record) =>
@@ -86,11 +71,11 @@ export class Stream extends Vertex {
   }
 
   keyBy(_: string, keyOf: Change): Stream {
-    return this.#inFurtherStep('topic', keyOf)
+    return this.#inFurtherStep(keyOf)
   }
 
-  #inFurtherStep(through: 'call' | 'topic', keyOf: Change): Stream {
-    const next = new Stream(this.flow, [{ from: this, through }])
+  #inFurtherStep(keyOf: Change): Stream {
+    const next = new Stream(this.flow, [{ from: this }])
     this.take((key, value, timestampMs) => {
       const newKey = call(keyOf, value, key, { timestampMs })
       this.flow.defer(() => this.flow.step(() => next.push(newKey, value, timestampMs)))
@@ -100,7 +85,7 @@ export class Stream extends Vertex {
 
   /** The interpreter's calls return their result at once. */
   mapAsync(_: string, change: Change): Stream {
-    return this.#inFurtherStep('call', (_, key) => key).map(change)
+    return this.#inFurtherStep((_, key) => key).map(change)
   }
 
   to({ name }: { name: string }, keyOf: Change = (_, key) => key): void {
@@ -170,13 +155,15 @@ export class Stream extends Vertex {
   }
 
   distinct(name: string, { by, within }: { by: Change; within?: number }): Stream {
-    return this.#distinct(name, by, within === undefined ? undefined : (ms) => ms + within)
+    const untilMs = within === undefined ? undefined : (ms: number) => ms + within
+    return this.#distinct(name, by, untilMs, true)
   }
 
   #distinct(
     name: string,
     by: Change,
     untilMs: ((timestampMs: number) => number) | undefined,
+    isFromClock = false,
   ): Stream {
     const seen = new Map<string, number>()
     const dueMsOf = (timestampMs: number) => untilMs?.(timestampMs) ?? Infinity
@@ -184,12 +171,12 @@ export class Stream extends Vertex {
     const first = this.filter((value, key, record) => {
       const id = idOf([key, by(value, key, record)])
       const seenMs = seen.get(id)
+      const fromMs = Math.max(record.timestampMs, isFromClock ? nowMs : 0)
       // An outlier hides only the records that are near it.
-      const isNear =
-        this.flow.inherited(seenMs) === seenMs || seenMs! <= dueMsOf(record.timestampMs)
+      const isNear = this.flow.inherited(seenMs) === seenMs || seenMs! <= dueMsOf(fromMs)
       if (seenMs !== undefined && dueMsOf(seenMs) > nowMs && isNear) return false
       // A record that is too late to hide others does not replace an outlier.
-      if (dueMsOf(record.timestampMs) > nowMs) this.flow.set(seen, id, record.timestampMs)
+      if (dueMsOf(fromMs) > nowMs) this.flow.set(seen, id, fromMs)
       return true
     })
     const pass = (eventMs: number) => {
@@ -225,7 +212,7 @@ export class Stream extends Vertex {
   each(name: string, { ttl = Infinity, onTimer, [LOOP]: loop }: Handler, run: Combine): Stream {
     const { flow } = this
     const own = new Vertex(flow, [{ from: this }])
-    const emitted = new Stream(flow, [{ from: own, through: 'call' }])
+    const emitted = new Stream(flow, [{ from: own }])
     const keys = new Map<
       string,
       { key: unknown; state?: unknown; setMs: number; dueMs?: number | undefined }
@@ -259,8 +246,8 @@ export class Stream extends Vertex {
         flow.set(keys, idOf(key), entry)
       })
     }
-    const settle = (isAfterRecord = false) => {
-      for (let firedCount = 0; ; ) {
+    const settle = () => {
+      for (;;) {
         const dues = [...keys].map(([id, entry]) => {
           const expiryMs = entry.state === undefined ? Infinity : entry.setMs + ttl
           return { id, entry, atMs: Math.min(entry.dueMs ?? Infinity, expiryMs) }
@@ -273,14 +260,13 @@ export class Stream extends Vertex {
         else {
           entry.dueMs = undefined
           attempt(entry.key, atMs, (context) => call(onTimer!, context))
-          if (isAfterRecord) skipRepeats(keys.get(idOf(entry.key))!, atMs, nowMs, ++firedCount)
         }
       }
     }
     this.take((key, value, timestampMs) => {
       flow.defer(() => {
         attempt(key, timestampMs, (context) => call(run, value, context))
-        settle(true)
+        settle()
       })
     })
     const pass = (eventMs: number) => {
@@ -409,10 +395,15 @@ export class Table extends Vertex {
       joined.#follow(key, value, timestampMs)
     }
     this.flow.readTables.push(this, other)
-    const alone: Push = (...change) =>
-      this.flow.defer(() => this.flow.step(() => update(...change)))
-    for (const side of [this, other])
-      side.take(side.callsBefore < joined.callsBefore ? alone : update)
+    const noted: Push = (...change) => {
+      try {
+        update(...change)
+      } catch (error) {
+        this.flow.hasFailedJoin = true
+        throw error
+      }
+    }
+    for (const side of [this, other]) side.take(noted)
     return joined
   }
 
@@ -420,7 +411,7 @@ export class Table extends Vertex {
   groupBy(_: string, keyOf: (value: never) => unknown) {
     const { flow } = this
     const aggregate = (__: string, fold: Fold & { subtract: Combine }) => {
-      const sums = new Table(flow, [{ from: this, through: 'topic' }])
+      const sums = new Table(flow, [{ from: this }])
       sums.isFinal = true
       const skipped = new Map<string, true>()
       const apply = (group: unknown, before: unknown, after: unknown, timestampMs: number) => {
@@ -467,7 +458,7 @@ export class Table extends Vertex {
 
   #joinBy(other: Table, keyOf: (value: never) => unknown, join: Combine, isLeft: boolean): Table {
     const { flow } = this
-    const links = [this, other].map((from): Link => ({ from, through: 'topic' }))
+    const links = [this, other].map((from): Link => ({ from }))
     const joined = new Table(flow, links)
     flow.readTables.push(this, other)
     const update = (key: unknown, value: unknown, row: unknown, timestampMs: number) => {

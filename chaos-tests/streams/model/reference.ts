@@ -14,8 +14,6 @@
  *    still hold back.
  * 4. A step is atomic. What it passes to `keyBy`, to a call or to a topic of its own application
  *    follows it as further steps, in order, before anything else.
- * 5. If one table of a join follows more calls than the other, each change of the other table
- *    reaches the join in a further step. That change therefore stands if the join fails for it.
  */
 import type { Builder } from '../../../libraries/streams/app.ts'
 import type { Flow, Timed, Vertex } from './reference-graph.ts'
@@ -77,6 +75,7 @@ export class Interpreter implements Flow {
   readonly timed: Timed[] = []
   readonly readTables: Vertex[] = []
   failureCount = 0
+  hasFailedJoin = false
   wallClockMs = Infinity
   /** Whether a past time can be an outlier in a topic. */
   isJudged = (_topic: string) => false
@@ -120,11 +119,9 @@ export class Interpreter implements Flow {
       const clockMs = reachedMs.get(name) ?? 0
       const rest = this.isJudged(topic) ? input.slice(at + 1) : []
       const later = rest.filter((one) => one.topic === topic && one.partition === partition)
-      const timesMs = [record, ...later].map(({ timestampMs }) => {
-        const isFuture = timestampMs > this.wallClockMs + JUMP_MS
-        return isFuture && !this.isJudged(topic) ? -Infinity : timestampMs
-      })
-      reachedMs.set(name, placeOf(clockMs, timesMs))
+      const timesMs = [record, ...later].map(({ timestampMs }) => timestampMs)
+      const isFuture = record.timestampMs > this.wallClockMs + JUMP_MS
+      reachedMs.set(name, isFuture ? clockMs : placeOf(clockMs, timesMs))
       return { ...record, placeMs: reachedMs.get(name)! }
     })
     return placed.sort((a, b) => this.#compare(a, b))
@@ -197,7 +194,7 @@ export class Interpreter implements Flow {
 
   writerOf(topic: string, writer: Vertex) {
     const { inputs } = this.#sourceOf(topic).stream
-    if (!inputs.some(({ from }) => from === writer)) inputs.push({ from: writer, through: 'topic' })
+    if (!inputs.some(({ from }) => from === writer)) inputs.push({ from: writer })
     return (key: unknown, value: unknown, timestampMs: number) => {
       this.results.push({ topic, key, value, timestampMs })
       this.#undo.push(() => this.results.pop())

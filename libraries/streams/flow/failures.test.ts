@@ -36,7 +36,7 @@ describe('a function that fails', () => {
       it(`after ${name} costs one result, with ${partitions} partitions`, async () => {
         const build = (options: { deadLetter?: string }) =>
           app('picky', (t) => {
-            const stream = t.stream(numbers, options)
+            const stream = t.stream(numbers, { ...options, partitioner: 'any' })
             program(stream.filter((value) => value > 0 || name === 'final()')).to(out, () => 'k')
           })
         const feed = async (d: ReturnType<typeof driver>) => {
@@ -151,7 +151,6 @@ describe('a negative price in a join with the sums of sales', () => {
   const checked = (price: number) => (price < 0 ? assert.fail('a negative price') : price)
   const CASES = [
     { isAsync: false, isValidated: false, totals: [10, 20, 30, 30], deadCount: 1 },
-    { isAsync: true, isValidated: false, totals: [10, 10], deadCount: 3 },
     { isAsync: true, isValidated: true, totals: [10, 20, 30, 30], deadCount: 1 },
   ]
   for (const { isAsync, isValidated, totals, deadCount } of CASES) {
@@ -236,4 +235,38 @@ describe('a schema that transforms its values', () => {
       await assert.rejects(driver(one).send(numbers, 'a', 500), /schema of numbers changes/)
     }
   })
+})
+
+describe('a join of tables that fails for a change which cannot be undone', () => {
+  const keyed = (name: string) => topic(name, { key: string, value: json<number>() })
+  const [sales, prices, letters] = [keyed('sales'), keyed('prices'), keyed('letters')]
+  const shop = (cause: string, isChecked: boolean) =>
+    app('shop', (t) => {
+      const valid = (price: number) => (price < 0 ? assert.fail('negative price') : price)
+      const codec = { ...prices.value, decode: (text: Buffer) => valid(Number(`${text}`)) }
+      const rows = t.table('prices', isChecked ? { ...prices, value: codec } : prices, {
+        deadLetter: letters.name,
+        ...(cause === 'time' && { time: () => 0 }),
+      })
+      const all = t.stream(sales, { deadLetter: letters.name })
+      const counts = (cause === 'time' ? all : all.mapAsync('call', async (one) => one)).count('n')
+      return { worth: counts.join('worth', rows, (count, price) => count * valid(price)) }
+    })
+
+  for (const cause of ['mapAsync', 'time']) {
+    it(`stops instead of dead-lettering valid records, because of ${cause}`, async () => {
+      const run = async (d: ReturnType<typeof driver>) => {
+        await d.send(prices, 'tea', 5)
+        await d.send(sales, 'tea', 1)
+        await d.send(prices, 'tea', -1)
+      }
+      const d = driver(shop(cause, false))
+      await assert.rejects(run(d), /cannot be undone: negative price/)
+      assert.deepEqual(d.read(letters), [])
+      await d.upgrade(shop(cause, true))
+      await d.send(sales, 'tea', 1)
+      assert.equal(await d.stores.worth.get('tea'), 10)
+      assert.deepEqual(d.read(letters), [{ key: 'tea', value: -1 }])
+    })
+  }
 })

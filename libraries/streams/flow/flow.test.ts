@@ -186,8 +186,7 @@ describe('operators', () => {
         await d.send(orders, key, order(key, 1), { partition: crc32Of(key) % 3 })
       }
     }
-    await sendByCrc32()
-    assert.ok(d.logFields.some(({ event }) => event === 'streams.key_misplaced'))
+    await assert.rejects(sendByCrc32(), /not in the partition/)
   })
 
   it('reject an invalid topology', () => {

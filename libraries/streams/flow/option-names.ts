@@ -32,4 +32,5 @@ export const STREAM_OPTIONS: OptionNames<StreamOptions> = { ...TIME_OPTIONS, dea
 export const TABLE_OPTIONS: OptionNames<TableOptions & StreamOptions> = {
   ...STREAM_OPTIONS,
   global: true,
+  backdate: true,
 }

@@ -19,12 +19,13 @@ export interface TimeOptions<K = unknown, V = unknown> {
   readonly idle?: Duration | undefined
   /**
    * Without `idle`, how long a partition without new records holds back the time of the others.
-   * Default: 30 s, with which a partition that has never had a record waits only 5 s.
+   * Default: 130 s, which outlasts the retries of a producer with the default `deliveryTimeout`.
    */
   readonly quiet?: Duration | undefined
   /**
    * Makes the records of other partitions wait for a partition without new records, as windows and
    * timers do. Set it if some producers lag behind the others, as when they replay history.
+   * False also declares that the order of a topic which the application writes does not matter.
    */
   readonly strict?: boolean | undefined
   /**
@@ -34,8 +35,7 @@ export interface TimeOptions<K = unknown, V = unknown> {
   readonly startAt?: 'earliest' | 'latest' | Date | number | undefined
   /**
    * The partitioner of this topic and of those that are co-partitioned with it. A record whose key
-   * is in another partition then fails, and 'any' accepts every placement. By default, the
-   * partitioner is inferred once, and such a record is processed and reported.
+   * is in another partition fails, unless this is 'any'. By default, it is inferred once.
    */
   readonly partitioner?: 'java' | 'librdkafka' | 'kafkajs-legacy' | 'any' | undefined
 }
@@ -52,6 +52,11 @@ export interface TableOptions<K = unknown, V = unknown>
   extends Omit<StreamOptions<K, V>, 'startAt'> {
   /** Gives every process a copy of all partitions, in memory, so that any key can be looked up. */
   readonly global?: boolean | undefined
+  /**
+   * Whether a key's oldest row also applies to earlier times, as that of an export does. You must
+   * set it if, at the first start, a record looks up a key whose rows are all newer than itself.
+   */
+  readonly backdate?: boolean | undefined
 }
 
 export interface LookupOptions {
@@ -65,15 +70,17 @@ export interface LookupByOptions<K, V, K2> extends LookupOptions {
 }
 
 export const MAX_AHEAD_MS = 3_600_000
-/** How long a partition without traffic holds time back, and one that never had a record. */
-export const QUIET_MS = 30_000
+/** How long a partition without traffic holds time back. A producer retries for 2 minutes. */
+export const QUIET_MS = 130_000
+
+const timestampOf: Source['time'] = (_value, _key, { timestampMs }) => timestampMs
 
 export function sourceOf(
   topic: Topic<unknown, unknown>,
   isOwn: boolean,
-  options: StreamOptions,
+  options: StreamOptions & TableOptions,
 ): Source {
-  const { time, maxAhead, idle, quiet, strict, partitioner } = options
+  const { time, maxAhead, idle, quiet, strict, partitioner, backdate } = options
   if (partitioner !== undefined)
     oneOf('partitioner', partitioner, [...Object.keys(PARTITIONERS), 'any'])
   if (idle !== undefined && quiet !== undefined) {
@@ -84,7 +91,9 @@ export function sourceOf(
     topic,
     isOwn,
     dead: deadLetterOf(options),
-    time,
+    // A table with `time` is read ahead, so its rows can take effect at any time.
+    time: time ?? (backdate === true ? timestampOf : undefined),
+    isBackdated: backdate,
     // The records of a repartition topic were checked when they entered the application.
     maxAheadMs: msOf(maxAhead) ?? (isOwn ? Infinity : MAX_AHEAD_MS),
     idleMs: msOf(idle),

@@ -4,7 +4,6 @@
  */
 
 import type { RecordHeader } from '../../../base/wire/batch/records.ts'
-import type { LogFields } from '../../client/observe/log.ts'
 import type { ProducerRecord } from '../../client/producer-record.ts'
 import type { Codec } from '../../client/topics/codec.ts'
 import type { Topic } from '../../client/topics/topic.ts'
@@ -138,6 +137,8 @@ export interface Source {
   /** How long a partition without records holds time back. Undefined means the default. */
   readonly quietMs: number | undefined
   readonly isStrict: boolean | undefined
+  /** For a table, whether a key's oldest row also applies to earlier times. */
+  readonly isBackdated?: boolean | undefined
   /** Where to begin in a partition for which no offset has been committed. */
   readonly startAt: 'earliest' | 'latest' | number | undefined
   readonly partitioner: 'java' | 'librdkafka' | 'kafkajs-legacy' | 'any' | undefined
@@ -169,6 +170,8 @@ export interface LoadedStore {
   readonly spellings?: Spellings
   /** The rows that a recreated topic lacks. The task deletes them and empties the list. */
   readonly staleRows?: (readonly [key: string, timestampMs: number])[]
+  /** For a table that has yet to be read to its end for the first time, its keys at that end. */
+  readonly lastKeys?: CommittedStore
   /** For a table, a sample of its rows for each function that other state depends on. */
   readonly samples?: readonly RowSample[]
   readonly keyCheck?: KeyCodecCheck | undefined
@@ -236,7 +239,7 @@ export interface Keeper {
   pass?(toMs: EventMs): void
 }
 
-export type DropReason = 'null_key' | 'null_value' | 'late' | 'skipped' | 'unmatched' | 'retention'
+export type DropReason = 'null_key' | 'null_value' | 'late' | 'skipped' | 'unmatched'
 
 export interface TaskContext {
   /** The number of the input partition that this task processes. */
@@ -252,10 +255,10 @@ export interface TaskContext {
   horizonMs(): EventMs
   /** Whether the timestamp of a row comes from an outlier, so that no result may take it on. */
   isOutlier(timestampMs: EventMs): boolean
-  /** Logs a row that a lookup has found or missed only because of the record's time. */
-  checkRowTime(table: Node, key: unknown, row: Row, timestampMs: EventMs): void
-  /** Logs a warning about a record or a key, at a limited rate. */
-  warn(line: string, fields: LogFields): void
+  /** Throws UserError if a lookup has missed a row that the program may mean to backdate. */
+  checkMiss(table: Node, key: unknown, timestampMs: EventMs): void
+  /** Returns how far past the current step a record from the future looks for rows. */
+  leadMs(timestampMs: EventMs): number
   /** Returns the moment at which the operator reaches an event time. */
   momentOf(dueMs: EventMs): Moment
   /** Stamps a record that a handler sends, if the application reads its topic. */

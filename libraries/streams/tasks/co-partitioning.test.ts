@@ -97,30 +97,15 @@ describe('a global table that is read from its backlog', () => {
 describe('JSON keys', () => {
   const rows = topic('rows', { key: json<unknown>(), value: json<number>() })
 
-  for (const oddAt of [0, 20]) {
-    it(`do not stop the application if key ${oddAt} alone has another order`, async () => {
-      const d = driver(
-        app('shop', (t) => t.table('rows', rows)),
-        { partitions: 1 },
-      )
-      for (let id = 0; id < 40; id++) {
-        await d.send(rows, id === oddAt ? { id, region: 'eu' } : { region: 'eu', id }, 1)
-        if (id % 10 === 9) await d.restart()
-      }
-    })
-  }
-
-  it('are reported only for their second order if they have 64-bit integers', async () => {
-    const d = driver(
-      app('shop', (t) =>
-        t.each('n', rows, { state: json<number>() }, (_, { state }) => state.set(1)),
-      ),
-    )
-    for (let id = 100; id < 130; id++) {
-      const long = `"id":12345678901234567${id}`
-      await d.send(withKeys('rows', string), id % 2 ? `{${long},"a":1}` : `{"a":1,${long}}`, 1)
-    }
-    assert.ok(d.log.length > 0 && d.log.every((line) => line.includes('another order')))
+  it("stop the application for a second order, unless 'any' is declared", async () => {
+    const shop = (options: { partitioner?: 'any' }) =>
+      app('shop', (t) => ({ rows: t.table('rows', rows, options) }))
+    const d = driver(shop({}), { partitions: 1 })
+    await d.send(rows, { region: 'eu', id: 1 }, 1)
+    await d.restart()
+    await assert.rejects(d.send(rows, { id: 2, region: 'eu' }, 2), /another order.*'any'/)
+    await d.upgrade(shop({ partitioner: 'any' }))
+    assert.equal(await d.stores.rows.get({ id: 2, region: 'eu' }), 2)
   })
 
   it('keep separate states in a handler if they are 64-bit integers', async () => {

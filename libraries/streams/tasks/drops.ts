@@ -16,7 +16,6 @@ const LOG_EVERY_MS = 10_000
 const EXPLANATIONS: Readonly<Record<DropReason, string | undefined>> = {
   late: 'arrived after the window had closed; raise grace, or read them from late()',
   unmatched: 'had no match; leftLookup, or unmatched() on a join, keeps such records',
-  retention: 'were deleted from the topic before they were read; raise its retention',
   null_key: 'had no key',
   null_value: 'had no value',
   skipped: undefined,

@@ -45,11 +45,11 @@ import { InputRecord } from './input-record.ts'
 import type { InputPlan } from './plan.ts'
 import { RecordQueue } from './record-queue.ts'
 import { SortBuffer } from './sort-buffer.ts'
-import { type TimeFinding, TimeFindings } from './time-findings.ts'
 
 /** A fetch that is older than this no longer shows that a partition has no records. */
 const FRESH_MS = 2000
-const QUIET_IF_EMPTY_MS = 5000
+/** A partition with only future records waits at least this long for punctual ones. */
+const FUTURE_WAIT_MS_MIN = 30_000
 /** A record that was written longer than this after its time is a replay, and not just delayed. */
 const DELAY_MS_MAX = 3_600_000
 
@@ -70,7 +70,8 @@ export interface InputDeps {
   readonly quietMs?: number
   /** Set in the test driver. Returns true while `clock` tells nothing about a timestamp. */
   readonly isClockStopped?: () => boolean
-  readonly onTimeFinding: (place: TopicPartition, finding: TimeFinding) => void
+  /** Called for a record that is further ahead of the wall clock than any `grace` explains. */
+  readonly onFuture: (place: TopicPartition, offset: number, aheadMs: number) => void
   /** Called when a handler of the application turns out to write to one of its input topics. */
   readonly onLoops: (loops: readonly string[]) => void
 }
@@ -112,7 +113,6 @@ export class Input implements TopicPartition {
   #validMs: EventMs = -1
   /** The records after the current one that have been examined for a jump. */
   readonly #witnesses: Witness[] = []
-  readonly #findings: TimeFindings
   #state: State = 'empty'
   /** Reads the records that follow the current one. */
   readonly #later: InputRecord
@@ -142,7 +142,6 @@ export class Input implements TopicPartition {
     this.arrivedMs = deps.wallClock.nowMs()
     const clockMs = reachedMs !== -1 || plan.isSorted ? reachedMs : timeMs
     this.#clock = new PartitionClock(clockMs, deps.clock.nowMs(), this.arrivedMs, plan.jumpMs)
-    this.#findings = new TimeFindings(plan.jumpMs)
     if (!plan.isSorted || (!this.isOwn && reachedMs !== -1)) this.#feed = new Feed(timeMs)
   }
 
@@ -224,7 +223,11 @@ export class Input implements TopicPartition {
 
   get #quietMsMax(): number {
     const { idleMs, quietMs = this.#deps.quietMs ?? QUIET_MS } = this.plan
-    return idleMs ?? (quietMs === QUIET_MS && this.readTo === 0 ? QUIET_IF_EMPTY_MS : quietMs)
+    return idleMs ?? quietMs
+  }
+
+  #pacedMsAt(atMs: WallMs): ProgressMs {
+    return this.#clock.pacedMsAt(atMs, Math.max(FUTURE_WAIT_MS_MIN, this.#quietMsMax))
   }
 
   /** Called periodically, to account for a partition that has no records. */
@@ -242,8 +245,7 @@ export class Input implements TopicPartition {
     // An open transaction hides the newest records, which prolongs the wait by its age.
     const hiddenMs = Math.ceil(Math.max(0, fetchedMs - this.fetches.stableMs))
     const { idleMs } = this.plan
-    const pacedMs = this.#clock.pacedMsAt(fetchedMs - Math.max(QUIET_MS, this.#quietMsMax))
-    feed.ownMs = Math.max(feed.ownMs, pacedMs)
+    feed.ownMs = Math.max(feed.ownMs, this.#pacedMsAt(fetchedMs - hiddenMs))
     if (idleMs === undefined) feed.onQuiet(atMs, this.#quietMsMax + hiddenMs, highest)
     else if (this.#silentMs >= idleMs) feed.onActive(atMs - hiddenMs - idleMs)
   }
@@ -263,7 +265,7 @@ export class Input implements TopicPartition {
     let last: Witness | undefined
     for (const [at, one] of tail.entries()) {
       const clockMs = Number(last?.timeMs ?? this.moment!.ms)
-      if (one.timeMs < clockMs) continue
+      if (one.timeMs < clockMs || this.#wasFuture(one.timeMs, one.arrivedMs)) continue
       const timeMs = this.#judge(clockMs, one, true, (index) => tail[at + 1 + index])
       if (timeMs === undefined) this.#aheadOffset = -1
       if (timeMs === one.timeMs) last = one
@@ -399,20 +401,14 @@ export class Input implements TopicPartition {
       const isDelayed =
         validMs < ms - JUMP_MS && this.#witnessedMs(this.record, validMs) >= ms - JUMP_MS
       const timeMs = this.plan.hasOutliers && !hasFailed && !isDelayed ? validMs : -1
-      if (timeMs >= 0) this.#report(timeMs, ms)
-      this.#clock.pass(timeMs, ms, this.arrivedMs)
+      const isFuture = timeMs > ms && this.#wasFuture(timeMs, this.arrivedMs)
+      const aheadMs = isFuture ? this.aheadMs(timeMs, this.plan.jumpMs) : 0
+      if (aheadMs > 0) this.#deps.onFuture(this, this.record.offset, aheadMs)
+      this.#clock.pass(timeMs, ms, this.arrivedMs, isFuture)
       this.#feed!.onActive(ms)
     }
     ;(this.buffer ?? this.#queue).shift()
     this.#next()
-  }
-
-  #report(timeMs: EventMs, placeMs: ProgressMs): void {
-    const { reachedMs } = this.#clock
-    const isLeap = this.#clock.isLeap(reachedMs, timeMs, this.arrivedMs) && this.#hasWallClock
-    const finding = this.#findings.add(this.record.offset, timeMs, reachedMs, placeMs, isLeap)
-    if (finding === undefined || (finding.kind === 'followed' && !this.plan.isJudged)) return
-    this.#deps.onTimeFinding(this, finding)
   }
 
   /** Returns how far a timestamp is ahead of the clock if that exceeds a limit, and otherwise 0. */
@@ -440,10 +436,11 @@ export class Input implements TopicPartition {
     if (this.plan.mayLoop) this.#checkLoop(reader)
     this.#feed ??= new Feed(-1)
     const clockMs = Math.max(0, this.#clock.reachedMs)
-    const isJump = this.plan.hasOutliers && this.#validMs > clockMs + this.plan.jumpMs
-    const timeMs = isJump
-      ? this.#judge(clockMs, this.#current, isEndKnown, this.#witnessAt)
-      : this.#validMs
+    const isFuture = this.#validMs > clockMs && this.#wasFuture(this.#validMs, this.arrivedMs)
+    let timeMs: number | undefined = this.#validMs
+    if (isFuture) timeMs = this.#placeOfFuture(isEndKnown)
+    else if (this.plan.hasOutliers && timeMs > clockMs + this.plan.jumpMs)
+      timeMs = this.#judge(clockMs, this.#current, isEndKnown, this.#witnessAt)
     if (timeMs === undefined) {
       this.#state = 'undecided'
       return
@@ -451,7 +448,22 @@ export class Input implements TopicPartition {
     const ms = Math.max(clockMs, timeMs)
     this.moment = new Moment(ms, this.#tieAt(reader.offset), this.#seenMs(reader.offset))
     this.#feed.onActive(ms)
-    if (isJump && ms === 0) this.#awaitExistingRows()
+    if (isFuture && ms === 0) this.#awaitExistingRows()
+  }
+
+  /**
+   * Returns the time to which the wall clock has moved the partition by a future record, or -1, or
+   * undefined until it has witnesses. In a long run of such records, lookups need the present rows,
+   * however far the partition was behind.
+   */
+  #placeOfFuture(isEndKnown: boolean): ProgressMs | undefined {
+    const pacedMs = this.#pacedMsAt(this.arrivedMs)
+    if (pacedMs === -1 && !this.plan.isLookingUp) return -1
+    const { count, isFinal } = this.#clock.futureRun(this.#witnessAt)
+    if (!isFinal && !(isEndKnown && this.fetches.isAtEnd(this.readTo))) return undefined
+    if (count === 0) return -1
+    const isLong = this.plan.isLookingUp && count >= CONFIRMATIONS
+    return isLong ? this.#clock.punctualMsAt(this.arrivedMs) : pacedMs
   }
 
   /**
@@ -460,7 +472,7 @@ export class Input implements TopicPartition {
    */
   #awaitExistingRows(): void {
     if (this.plan.isJudged || this.plan.isTimed || this.plan.isStrict) return
-    if (this.#witnesses.some(({ timeMs }) => timeMs >= 0 && !this.isFuture(timeMs))) return
+    if (this.#clock.futureRun(this.#witnessAt).count === 0) return
     this.minWaitMs = this.#clock.punctualMsAt(this.arrivedMs)
     this.awaitRow(this.minWaitMs)
   }
@@ -481,34 +493,25 @@ export class Input implements TopicPartition {
     return this.#hasWallClock && this.aheadMs(timeMs, JUMP_MS) > 0
   }
 
-  /** Returns the time to which a record moves the clock, or undefined while it needs witnesses. */
+  /** A future time stays an outlier even if the wall clock passes it while its record waits. */
+  #wasFuture(timeMs: number, arrivedMs: WallMs): boolean {
+    return this.plan.hasOutliers && this.#clock.wasFuture(timeMs, arrivedMs) && this.#hasWallClock
+  }
+
+  /** Returns the time to which a past time moves the clock, or undefined until it has witnesses. */
   #judge(clockMs: ProgressMs, jump: Witness, isEndKnown: boolean, witnessAt: WitnessAt) {
-    const { hasOutliers, isJudged, isUnordered, needsLastingLead, jumpMs } = this.plan
-    if (!hasOutliers || (isUnordered && !this.isFuture(jump.timeMs))) return jump.timeMs
+    const { hasOutliers, isJudged, isUnordered, jumpMs } = this.plan
+    if (!hasOutliers || isUnordered || jump.timeMs <= clockMs + jumpMs) return jump.timeMs
     const isAtEnd = isEndKnown && this.fetches.isAtEnd(this.readTo)
-    const { arrivedMs } = jump
-    const clock = this.#clock
-    // A future time stays suspect even if the wall clock passes it while its record waits.
-    if (!isJudged && !(this.#hasWallClock && clock.wasFuture(jump.timeMs, arrivedMs))) {
-      if (jump.timeMs <= clockMs + jumpMs) return jump.timeMs
+    if (!isJudged) {
       const hasRun = hasRunBefore(jump.timeMs - jumpMs, witnessAt)
       if (hasRun === undefined && !isAtEnd) return undefined
       if (hasRun !== true) return jump.timeMs
     }
     const { timeMs, isFinal } = judge(clockMs, jump.timeMs, jumpMs, witnessAt)
-    if (!isFinal && !isAtEnd) return undefined
-    if (!clock.isSudden(clockMs, timeMs, arrivedMs)) return timeMs
-    if (!isFinal && this.#awaitsWitnesses(arrivedMs)) return undefined
-    if (!this.isFuture(timeMs)) return timeMs
-    if (!isFinal && clock.outlierCount < CONFIRMATIONS) return -1
-    if (!needsLastingLead) return timeMs
-
-    const lasts = clock.lasts(jump, witnessAt)
-    if (lasts !== undefined) return lasts ? timeMs : -1
-    if (!isAtEnd) return undefined
-    // Only a partition that has had punctual records can expect them to return.
-    if (clockMs === 0 || this.isFuture(clockMs)) return timeMs
-    return this.#awaitsWitnesses(arrivedMs) ? undefined : -1
+    if (isFinal) return timeMs
+    const isSudden = this.#clock.isSudden(clockMs, timeMs, jump.arrivedMs)
+    return !isAtEnd || (isSudden && this.#awaitsWitnesses(jump.arrivedMs)) ? undefined : timeMs
   }
 
   /** The wait ends with a fetch, so that an outage does not count as silence. */

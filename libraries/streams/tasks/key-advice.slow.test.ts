@@ -1,4 +1,4 @@
-/** Runs the code that the report of a misplaced key prints, and checks the results after that. */
+/** Runs the code that the error for a misplaced key prints, and checks the results after that. */
 import assert from 'node:assert/strict'
 import { app, type Builder, bytes, type Codec, json, string, type Table, topic } from '../app.ts'
 import { type Driver, driver } from '../testing/driver.ts'
@@ -67,39 +67,34 @@ async function writePeople(d: Driver) {
   await d.send(written, keyOf(DELETED), null)
 }
 
-const reportsOf = (d: Driver) =>
-  d.log.filter((_, at) => d.logFields[at]!.event === 'streams.key_misplaced')
-
 describe('the advice for misplaced keys', () => {
   for (const [name, [join, isRepartitioned]] of Object.entries(PROGRAMS)) {
     const start = async (options: { partitioner?: 'any' }) => {
       const shop = app('shop', (t) => join(t, t.table('rows', people, options), 'joined').to(out))
       const d = driver(shop, OPTIONS)
-      await writePeople(d)
-      return d
+      return { d, advice: await writePeople(d).then(() => '', String) }
     }
 
     it(`gives the right result for ${name}`, async () => {
-      const d = await start({})
-      const advice = reportsOf(d)[0]!
-      assert.equal(advice.endsWith("{ partitioner: 'any' })"), !isRepartitioned)
+      const { d, advice } = await start({})
+      assert.equal(advice.includes('declare that'), !isRepartitioned)
       const [code] = /t\.table\(.*?\)(?=[.,] (or|If))/.exec(advice)!
       const advised = new Function('t', 'people', 'copy', `return ${code}`)
       if (code.endsWith('.to(copy)')) {
-        for (const id of IDS) await d.send(orders, id, id)
         const copier = driver(
           app('copier', (t) => advised(t, raw('people'), raw('copy'))),
           OPTIONS,
         )
         await writePeople(copier)
         assert.deepEqual(copier.log, [])
+        await d.upgrade(app('shop', (t) => join(t, t.table('rows-2', copy), 'joined-2').to(out)))
         for (const one of copier.readRecords(copy))
           await d.send(copy, one.key, one.value, { partition: one.partition })
-        await d.upgrade(app('shop', (t) => join(t, t.table('rows-2', copy), 'joined-2').to(out)))
       } else {
         await d.upgrade(app('shop', (t) => join(t, advised(t, people), 'joined').to(out)))
-        for (const id of IDS) await d.send(orders, id, id)
+        await writePeople(d)
       }
+      for (const id of IDS) await d.send(orders, id, id)
       const results = new Map(d.read(out).map((one) => [one.key, one.value]))
       assert.deepEqual(
         IDS.map((id) => results.get(id) ?? null),
@@ -108,7 +103,7 @@ describe('the advice for misplaced keys', () => {
     })
 
     it(`is ${isRepartitioned ? 'not ' : ''}hidden by 'any' for ${name}`, async () => {
-      assert.equal(reportsOf(await start({ partitioner: 'any' })).length, isRepartitioned ? 1 : 0)
+      assert.equal((await start({ partitioner: 'any' })).advice !== '', isRepartitioned)
     })
   }
 })

@@ -1,4 +1,4 @@
-/** Tests that misplaced keys are reported, and fail only if a partitioner is declared. */
+/** Tests that misplaced keys stop an application, unless it declares 'any' or a dead-letter topic. */
 import assert from 'node:assert/strict'
 import { crc32, PARTITIONERS, partitionForKey } from '../../client/partitioner.ts'
 import {
@@ -93,47 +93,22 @@ async function write(
   }
 }
 
-const reportsOf = (d: Driver) =>
-  d.logFields.filter(({ event }) => event === 'streams.key_misplaced')
+const MISPLACED = /its key (is not in the partition|lists its JSON properties)/
 
 describe('misplaced keys', () => {
   for (const [name, build] of Object.entries(PROGRAMS)) {
     const start = () => driver(app('shop', build), { partitions: PARTITIONS })
 
-    it(`are reported by ${name}, also after a restart`, async () => {
+    it(`stop ${name}, also after a restart`, async () => {
       for (const [at, [difference, other]] of Object.entries(OTHERS).entries()) {
         const d = start()
-        await write(d, 'first', other, 1)
-        if (at % 2 === name.length % 2) await d.restart()
-        await write(d, 'second', usual, 2)
-        const { length } = reportsOf(d)
-        await d.restart()
-        assert.ok(length > 0 && reportsOf(d).length > length, difference)
-      }
-    })
-
-    // Its state lasts forever, so it is split whenever keys move.
-    if (name === 'an aggregate') continue
-    it(`do not affect ${name} whose producers have changed together`, async () => {
-      const resultsAfter = async (before: Producer, isRestarted: boolean) => {
-        const d = start()
-        await write(d, 'first', before, 1)
-        if (!/keyBy|foreign/.test(name)) await write(d, 'second', before, 2)
-        await d.advance('3s')
-        await write(d, 'first', usual, 10)
-        if (isRestarted) await d.restart()
-        d.read(out)
-        await write(d, 'second', usual, 20)
-        assert.equal(reportsOf(d).length > 0, before !== usual)
-        return d.read(out).map(({ value }) => value)
-      }
-      const expected = await resultsAfter(usual, false)
-      for (const [at, [difference, other]] of Object.entries(OTHERS).entries()) {
-        assert.deepEqual(
-          await resultsAfter(other, at % 2 === name.length % 2),
-          expected,
-          difference,
-        )
+        const writeBoth = async () => {
+          await write(d, 'first', other, 1)
+          if (at % 2 === name.length % 2) await d.restart()
+          await write(d, 'second', usual, 2)
+        }
+        await assert.rejects(writeBoth(), MISPLACED, difference)
+        await assert.rejects(d.crash(), MISPLACED, difference)
       }
     })
   }
@@ -142,18 +117,23 @@ describe('misplaced keys', () => {
     app('shop', (t) => t.stream(first, options).count('n').updates(every).to(out))
   const start = (options: StreamOptions) => driver(counting(options), { partitions: PARTITIONS })
 
-  it("keep one state for each tenant, and are not reported once 'any' is declared", async () => {
-    const d = start({})
+  it("stop despite a dead-letter topic, and keep one state for each tenant with 'any'", async () => {
+    const d = start({ deadLetter: 'dead' })
     const writeTenants = async () => {
       for (let at = 0; at < 3; at++) await write(d, 'first', (id) => [textOf(id), at], 1)
-      return [...new Set(d.read(out).map(({ value }) => value))]
     }
-    assert.deepEqual(await writeTenants(), [1])
-    assert.ok(d.log[0]!.includes("t.stream(first, { partitioner: 'any' })"))
-    const { length } = d.log
+    await assert.rejects(writeTenants(), /t.stream\(first, \{ partitioner: 'any' \}\)/)
     await d.upgrade(counting({ partitioner: 'any' }))
-    assert.deepEqual(await writeTenants(), [2])
-    assert.equal(d.log.length, length)
+    const { length } = d.read(out)
+    await writeTenants()
+    const counts = d.read(out).map(({ value }) => value)
+    assert.deepEqual(
+      counts,
+      Array(3 * KEY_COUNT)
+        .fill(1)
+        .fill(2, 0, length),
+    )
+    assert.deepEqual([d.log, d.read(keyed('dead'))], [[], []])
   })
 
   for (const partitioner of ['java', 'librdkafka', 'kafkajs-legacy'] as const) {

@@ -1,13 +1,13 @@
 /**
  * Checks that equal keys meet (decision 38). A key is misplaced if its own encoding does not hash
- * to its partition, or if it lists its JSON properties in a second order. That can be deliberate,
- * so its record fails only if the program has declared a partitioner.
+ * to its partition, or if it lists its JSON properties in a second order. Its record fails,
+ * unless the program declares with 'any' that this is deliberate.
  */
 import { UserError } from '../../../base/errors.ts'
 import { groupBy } from '../../../base/group-by.ts'
 import { crc32 } from '../../client/partitioner.ts'
 import { type Codec, encodeText } from '../../client/topics/codec.ts'
-import type { Node, Part, Source, TaskContext } from '../graph/graph.ts'
+import type { Node, Part, Source } from '../graph/graph.ts'
 import {
   declaredIn,
   meetingRepartitioned,
@@ -58,24 +58,17 @@ interface TopicUse {
 interface KeyCheckDeps {
   readonly use: TopicUse
   readonly facts: TopicFacts
-  readonly warn: TaskContext['warn']
   /** The first order of each set of properties in the sub-topology. See `PropertyOrder`. */
   readonly orders: Map<number, number>
 }
 
 export class KeyCheck {
   readonly topic: string
-  /** The number of records with a misplaced key that this process has read. */
-  misplacedCount = 0
-  /** Describes a misplaced key that has reached state, in any process, and the remedies. */
-  problem: string | undefined
   /** The findings to commit with the topic's offsets. */
   notes: KeyNotes | undefined
   readonly #nodes: readonly Node[]
   readonly #declared: Source['partitioner']
   readonly #deps: KeyCheckDeps
-  /** Whether to log the next misplaced key even if 'any' is declared. */
-  #mustWarnOfAny: boolean
   /** The shape of the last key that had the first order of its properties. */
   #shape = ''
   /** The partitions of structured keys that have passed, because encoding them again is slow. */
@@ -86,22 +79,25 @@ export class KeyCheck {
     this.#nodes = nodes
     this.#declared = declared
     this.#deps = deps
-    this.#mustWarnOfAny = deps.use.meetsRepartitioned
   }
 
-  /** Takes over the findings of another process or an earlier run that had the same rules. */
+  /**
+   * Takes over the findings of another process or an earlier run that had the same rules. Throws
+   * UserError if they show that misplaced keys have reached state.
+   */
   learn({ declared, orders = [], misplacedBy }: KeyNotes): void {
     if (declared !== this.#declared) return
     const partitioner = this.#deps.facts.partitionerOf(this.topic)
-    let fault = misplacedBy === partitioner ? this.#onWrongPartition(partitioner) : undefined
+    let fault = misplacedBy === partitioner ? wrongPartition(partitioner) : undefined
     for (const order of orders) if (!this.#addOrder(order)) fault ??= SECOND_ORDER
-    if (fault === undefined || this.problem !== undefined) return
-    this.#report(`an earlier key of ${this.topic}`, fault, {})
+    if (fault === undefined || declared !== undefined) return
+    const text = `an earlier key of ${this.topic} ${fault}. ${this.#remedyFor(fault)}`
+    throw new UserError(text, 1, { code: 'conflict' })
   }
 
   /** Returns the check of an input's current record, which throws MisplacedKey or UserError. */
   checkerOf(input: Input): (node: Node) => void {
-    const { topic, partition, record, plan } = input
+    const { topic, record, plan } = input
     let checkedCount = 0
     let checkedOffset = -1
     let fault: string | undefined
@@ -118,15 +114,10 @@ export class KeyCheck {
         }
         fault = this.#cachedFaultOf(input, source)
         checkedOffset = offset
-        const isLogged = fault && Number.isInteger(Math.log10(++this.misplacedCount))
-        if (isLogged && this.#declared === undefined) {
-          const key = `the key at ${topic}-${partition} offset ${offset}`
-          this.#report(key, fault!, { partition, offset })
-        }
       }
-      if (fault && this.#declared !== undefined) {
-        throw new MisplacedKey(`its key ${fault}`, this.#remedyFor(fault))
-      }
+      if (fault === undefined) return
+      const isDeclared = (this.#declared ?? 'any') !== 'any'
+      throw new MisplacedKey(`its key ${fault}`, this.#remedyFor(fault), isDeclared)
     }
   }
 
@@ -164,16 +155,15 @@ export class KeyCheck {
       return undefined
     }
     const isAny = this.#declared === 'any'
-    if (isAny && !this.#mustWarnOfAny) return undefined
+    // Repartitioned records look for a key only in the partition to which it hashes.
+    if (isAny && !this.#deps.use.meetsRepartitioned) return undefined
     if (bytes !== undefined) {
       const { facts } = this.#deps
       const partitioner = facts.partitionerOf(this.topic)
       const count = facts.partitionCount(this.topic)
       // Mutation test: streams-ignore-misplaced
       if (count > 1 && partitionBy(partitioner, bytes, count) !== input.partition) {
-        const fault = this.#onWrongPartition(partitioner)
-        if (!isAny) return fault
-        this.#warnOfAny(input, fault)
+        return wrongPartition(partitioner)
       }
     }
     if (isAny) return undefined
@@ -185,44 +175,25 @@ export class KeyCheck {
     return undefined
   }
 
-  #onWrongPartition(partitioner: PartitionerName): string {
-    if (this.#declared === undefined && this.notes?.misplacedBy !== partitioner) {
-      this.notes = { ...this.notes, misplacedBy: partitioner }
-    }
-    return `is not in the partition where the partitioner '${partitioner}' and its codec put it`
-  }
-
   /** Returns false if another order of the same properties came first. */
   #addOrder([set, order]: PropertyOrder): boolean {
     const isFirst = (this.#deps.orders.get(set) ?? order) === order
     const orders = this.notes?.orders ?? []
     const isNew = orders.length < ORDERS_MAX && !orders.some((one) => one[1] === order)
-    if (isNew && isFirst) this.#deps.orders.set(set, order)
-    if (isNew && (isFirst || this.#declared === undefined)) {
+    if (isNew && isFirst) {
+      this.#deps.orders.set(set, order)
       this.notes = { ...this.notes, declared: this.#declared, orders: [...orders, [set, order]] }
     }
     return isFirst
   }
 
-  /** The program stays healthy, because it is right if the key is in its own partition as well. */
-  #warnOfAny({ topic, partition, record: { offset } }: Input, fault: string): void {
-    this.#mustWarnOfAny = false
-    this.#deps.warn(
-      `the key at ${topic}-${partition} offset ${offset} ${fault}, so repartitioned records do ` +
-        `not meet it, although 'any' is declared. ${this.#remedyFor(fault)}`,
-      { event: 'streams.key_misplaced', topic, count: 1, partition, offset },
-    )
-  }
-
   #remedyFor(fault: string): string {
     return remedyFor(this.#nodes[0]!, this.#deps.use, fault === SECOND_ORDER)
   }
+}
 
-  #report(key: string, fault: string, place: { partition?: number; offset?: number }): void {
-    const { topic, misplacedCount: count } = this
-    this.problem = `${key} ${fault}, so equal keys may not meet. ${this.#remedyFor(fault)}`
-    this.#deps.warn(this.problem, { event: 'streams.key_misplaced', topic, count, ...place })
-  }
+function wrongPartition(partitioner: PartitionerName): string {
+  return `is not in the partition where the partitioner '${partitioner}' and its codec put it`
 }
 
 /** The first remedy is right for every cause. The others are offered only where they can be. */
@@ -243,7 +214,7 @@ function remedyFor({ source, store }: Node, use: TopicUse, isSecondOrder: boolea
         'compacted topic with the copy, run a second application that declares both topics with ' +
         `value: bytes, and calls ${any}.updates({ every: 'record' }).${keyBy}.to(copy)`
   }
-  if (isSecondOrder) return repair
+  if (isSecondOrder) return `${repair}. If equal keys always have one order, declare that: ${any}`
   const remedy =
     `${repair}. If the producers write the same bytes as the key codec, it is enough to declare ` +
     "their partitioner ('java', 'librdkafka' or 'kafkajs-legacy')"

@@ -40,8 +40,6 @@ export interface Worker {
   process(input: Input): boolean
   /** Runs work that no current record causes. */
   run(moment: Moment | undefined, work: () => void): void
-  /** Called for a record that has arrived after others with a later stamp were processed. */
-  onBehind(input: Input, behindMs: number): void
   /** Called when an operator's time has advanced. */
   onTime(): void
   /** Called when work waits for other tasks to report on the input that existed at a time. */
@@ -163,9 +161,7 @@ export class Lane {
       const skipped = isNewMs ? this.#nextDue(this.#stages[0]!.clocks, moment) : undefined
       assert(skipped === undefined, 'the results that are due before a record have been emitted')
     }
-    if (!progress.start(moment) && input?.isWaiting === false) {
-      this.#worker.onBehind(input, progress.reached.ms - moment.ms)
-    }
+    progress.start(moment)
     if ('deliver' in source) this.#worker.run(moment, () => source.deliver())
     else if (!this.#worker.process(source)) {
       return source.waitMs > 0 && (this.#next() ?? source) !== source

@@ -74,7 +74,7 @@ describe('records after keyBy', () => {
 
   it('look up the row at the time when their window closed', async () => {
     const d = await onBacklog([[11, 12, 29], []], (t) => {
-      t.stream(orders)
+      t.stream(orders, { partitioner: 'any' })
         .window(tumbling(10, { grace: 5 }))
         .count('tens')
         .final()

@@ -70,35 +70,14 @@ describe('a record that is ahead of its partition', () => {
       const rows = every(300, SECOND).toSpliced(at, 0, ...every(count, 1, NOW_MS + HOUR))
       const d = await backlog(counting(), [...rows, LAST])
       assert.equal(sumOf(d), 300 + count)
-      assert.equal(logged(d, 'streams.time_outlier').length, count)
+      assert.deepEqual(d.log, [])
     })
   }
-
-  it('is reported if the clock has followed it', async () => {
-    const rows = every(300, SECOND).toSpliced(100, 0, ...every(40, 1, NOW_MS + HOUR))
-    const d = await backlog(counting(), [...rows, LAST])
-    assert.deepEqual(
-      logged(d, 'streams.clock_misled').map(({ offset }) => offset),
-      [100],
-    )
-  })
-
-  it('is reported if most records share its wrong clock', async () => {
-    const wrong = every(400, SECOND, NOW_MS + HOUR)
-    const right = every(100, 4 * SECOND)
-    const rows = right.flatMap((row, at) => [row, ...wrong.slice(4 * at, 4 * at + 4)])
-    const d = await backlog(counting(), [...rows, LAST])
-    assert.equal(logged(d, 'streams.clock_misled').length, 1)
-  })
 
   it('is no outlier after a real gap, even if records from 1970 follow', async () => {
     const monday = every(50, 5 * MINUTE, NOW_MS + 3 * DAY).toSpliced(1, 0, ['old', 0], ['old', 0])
     const d = await backlog(counting(), [...every(50, 5 * MINUTE), ...monday])
     assert.equal(sumOf(d), 99)
-    assert.deepEqual(
-      logged(d, 'streams.time_outlier').map(({ timestampMs }) => timestampMs),
-      [0, 0],
-    )
   })
 
   for (const count of [1, 2]) {
@@ -283,33 +262,6 @@ describe('a record that is ahead of its partition', () => {
     })
   }
 
-  it('is reported if it is within grace, and makes later records look up newer rows', async () => {
-    const prices = topic('prices', { key: string, value: json<number>() })
-    const reportsFor = async (aheadMs: number) => {
-      const idle = app('shop', (t) => t.stream(dead).filter(() => false))
-      const d = driver(idle, { partitions: 1, startMs: NOW_MS + DAY })
-      await d.send(prices, 'a', 1, { timestampMs: NOW_MS })
-      await d.send(prices, 'a', 2, { timestampMs: NOW_MS + 10 * MINUTE })
-      const rows = every(6, SECOND).toSpliced(3, 0, ['a', NOW_MS + aheadMs])
-      for (const [key, timestampMs] of [...rows, ['a', NOW_MS + DAY] as const])
-        await d.send(events, key, 1, { timestampMs })
-      const shop = app('shop', (t) => {
-        const table = t.table('price', prices)
-        t.stream(events)
-          .lookup(table, (_, price) => price)
-          .window(tumbling('1h', { grace: '1h' }))
-          .count('hours')
-          .final()
-          .keyBy('plain', () => 'a', string)
-          .lookup(table, (_, price) => price)
-          .to(out)
-      })
-      return logged(await d.upgrade(shop), 'streams.lookup_ahead').length
-    }
-    assert.equal(await reportsFor(30 * MINUTE), 3)
-    assert.equal(await reportsFor(5 * MINUTE), 0)
-  })
-
   for (const hasTime of [false, true]) {
     it(`expires no other rows of a table ${hasTime ? 'with' : 'without'} time`, async () => {
       const shop = app('shop', (t) => {
@@ -326,7 +278,7 @@ describe('a record that is ahead of its partition', () => {
       await send('wrong too', NOW_MS + 31 * MINUTE)
       await send('c', NOW_MS + SECOND)
       assert.equal(await d.stores.counts.get('all'), hasTime ? 3 : 5)
-      assert.equal(logged(d, 'streams.time_outlier').length, 2)
+      assert.equal(logged(d, 'streams.time_outlier').length, 1)
     })
   }
 
@@ -363,11 +315,6 @@ describe('records that are ahead of the wall clock', () => {
     assert.equal(sumOf(d), 54)
   })
 
-  it('are reported with the option that rejects them, if the clock follows them', async () => {
-    const d = await backlog(counting(), future(40))
-    assert.match(d.log.join(), /maxAhead: '10s'/)
-  })
-
   it('look up the rows that exist', async () => {
     const d = await backlog((t) => t.stream(out).filter(() => false), future(3))
     await d.send(dead, 'a', 1)
@@ -400,7 +347,6 @@ describe('a lookup finds the row of its time', () => {
   const [PAST, FAST] = [-6 * MINUTE, 2 * MINUTE]
   /** The times of the earlier records, and the start of the 50 that must match, from `NOW_MS`. */
   const CASES: Record<string, { table: number[]; stream: number[]; fromMs: number }> = {
-    'if the producer becomes fast': { table: [PAST], stream: [PAST], fromMs: 30 * SECOND },
     'if the table begins in the future': { table: [FAST, FAST], stream: [], fromMs: 0 },
     'if the stream begins in the future': { table: [], stream: [FAST, FAST], fromMs: 0 },
     'after a future record in a delayed stream': { table: [], stream: [PAST, FAST], fromMs: PAST },
@@ -449,56 +395,52 @@ describe('a lookup finds the row of its time', () => {
 })
 
 describe('a record that is far behind its partition', () => {
-  const ticking: Build = (t) => {
-    t.each(
-      'ticks',
-      events,
-      {
-        onTimer: ({ key, timer, send, timestampMs }) => {
-          send(out, key, timestampMs)
-          timer.in('1m')
+  const ticking =
+    (options = {}, presentMs = 0): Build =>
+    (t) => {
+      t.each(
+        'ticks',
+        events,
+        {
+          ...options,
+          onTimer: ({ key, timer, send, timestampMs }) => {
+            send(out, key, timestampMs)
+            timer.at(Math.max(presentMs, timestampMs + MINUTE))
+          },
         },
-      },
-      (_, { timer }) => void (timer.dueMs ?? timer.in('1m')),
-    )
-  }
+        (_, { timer }) => void (timer.dueMs ?? timer.in('1m')),
+      )
+    }
 
   for (const [at, oldMs] of [
     [0, 0],
     [5, 0],
     [0, NOW_MS - 5000 * DAY],
   ] as const) {
-    it(`does not make a timer repeat since ${oldMs}, at offset ${at}`, async () => {
-      const d = await backlog(ticking, every(11, MINUTE).toSpliced(at, 0, ['old', oldMs]))
-      const ticks = d.read(out)
-      assert.equal(ticks.filter(({ key }) => key === 'a').length, 10)
-      assert.equal(ticks.filter(({ value }) => value < NOW_MS).length, 1000)
-      assert.equal(ticks.findLast(({ key }) => key === 'old')!.value, NOW_MS + 10 * MINUTE)
-      assert.equal(logged(d, 'streams.timer_skipped').length, 1)
-      assert.equal(logged(d, 'streams.time_outlier')[0]!['offset'], at)
+    const rows = every(11, MINUTE).toSpliced(at, 0, ['old', oldMs])
+    const countOf = (ticks: { key: string }[], key: string) =>
+      ticks.filter((one) => one.key === key).length
+
+    it(`fails a timer that repeats since ${oldMs}, at offset ${at}`, async () => {
+      await assert.rejects(backlog(ticking(), rows), /timer of key old.*too far behind/)
+      const d = await backlog(ticking({ deadLetter: dead.name }), rows)
+      assert.equal(countOf(d.read(out), 'a'), 10)
+      assert.equal(countOf(d.read(dead), 'old'), 1)
+    })
+
+    it(`lets onTimer move a timer from ${oldMs} to the present, at offset ${at}`, async () => {
+      const ticks = (await backlog(ticking({}, NOW_MS), rows)).read(out)
+      assert.deepEqual([countOf(ticks, 'a'), countOf(ticks, 'old')], [10, 12])
     })
   }
 
-  it('is not blamed on the first record of a live partition', async () => {
-    const d = driver(app('shop', counting()), { startMs: NOW_MS, partitions: 1 })
-    await d.advance('1s')
-    for (const [key, timestampMs] of [...every(5, SECOND), ['a', 1] as const]) {
-      await d.send(events, key, 1, { timestampMs })
-    }
-    assert.deepEqual(logged(d, 'streams.clock_misled'), [])
-    assert.equal(logged(d, 'streams.time_outlier')[0]?.['offset'], 5)
-  })
-
-  it('is reported if it is the first one and years behind the rest', async () => {
-    const d = await backlog(counting(), [['a', NOW_MS - 1000 * DAY], ...every(5, SECOND)])
-    assert.deepEqual(
-      logged(d, 'streams.time_outlier').map(({ offset }) => offset),
-      [0],
-    )
+  it('makes a timer fire for every period since yesterday', async () => {
+    const d = await backlog(ticking(), [...every(3, SECOND), ['old', NOW_MS - DAY]])
+    assert.equal(d.read(out).length, DAY / MINUTE)
   })
 
   it('differs from a real gap, throughout which a timer fires', async () => {
-    const d = await backlog(ticking, every(2, 2 * DAY))
+    const d = await backlog(ticking(), every(2, 2 * DAY))
     assert.equal(d.read(out).length, (2 * DAY) / MINUTE)
     assert.deepEqual(d.log, [])
   })
@@ -534,7 +476,6 @@ describe('a record that is far behind its partition', () => {
       await send('a', 6)
       await send('b', NOW_MS + HOUR - 1)
       assert.equal(await d.stores.live.get('a'), 6)
-      assert.ok(logged(d, 'streams.time_outlier').length > 0)
       await send('b', NOW_MS + HOUR)
       assert.equal(await d.stores.live.get('a'), undefined)
     })

@@ -115,6 +115,11 @@ export class History extends PendingStore {
     return ms
   }
 
+  has(key: unknown): boolean {
+    const prefix = indexPrefix(keyTextOf(this.#key, key))
+    return this.index.keys.before(prefix + LAST_TIE)?.startsWith(prefix) === true
+  }
+
   /** Returns the row as of a stamp, or undefined if it has not changed since. */
   find(key: unknown, stamp: Stamp): Row | undefined {
     const prefix = indexPrefix(keyTextOf(this.#key, key))

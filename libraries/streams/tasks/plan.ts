@@ -11,6 +11,7 @@ import { isUnordered, type Stage, stagesOf } from '../graph/stages.ts'
 import { isExact } from '../stores/foreign-records.ts'
 import { JUMP_MS } from '../time/partition-clock.ts'
 import { type EventMs, PHASES_MAX, type ProgressMs } from '../time/stamp.ts'
+import { checkOrdered } from './unordered.ts'
 
 /** Returns the event time that an operator has reached at a position of the clock. */
 export type TimeMapping = (progressMs: ProgressMs) => EventMs
@@ -54,11 +55,8 @@ export interface InputPlan {
    * timers, it takes a long run, or a punctual record before delayed ones would miss its row.
    */
   readonly isJudged: boolean
-  /**
-   * Whether its clock ignores a single batch of future times. Topics that meet in an operator do
-   * not, because holding back one of them would change the order between them.
-   */
-  readonly needsLastingLead: boolean
+  /** Whether it is a stream whose records look up rows. */
+  readonly isLookingUp: boolean
   /** A step in time up to this size is no jump, because the first timed operators all accept it. */
   readonly jumpMs: number
   readonly eventMsAt: TimeMapping
@@ -119,6 +117,7 @@ export function plansOf(parts: readonly Part[], options: PlanOptions): Plan[] {
   const clocks = clocksOf(flow, new Dataflow(parts), timeOf)
   const peers = new Map(parts.map((part) => [part, peersOf(flow, part, clocks)]))
   checkStrictIsDeclared(flow)
+  checkOrdered(flow)
   const inputOf = inputPlanner(flow, stageOf, timeOf, [...peers.values()].flat())
   return parts.map((part) => {
     const deadLetters = new Map(part.nodes.map((node) => [node, deadLetterOf(flow, node)]))
@@ -214,7 +213,6 @@ function inputPlanner(
   const beforeTimed = upstreamOf(flow.nodes.filter(({ timing }) => timing !== undefined))
   const beforeTables = upstreamOf(flow.nodes.flatMap(tablesOf))
   const beforeLookups = upstreamOf(flow.nodes.filter((node) => tablesOf(node).length > 0))
-  const beforeMerges = upstreamOf(flow.nodes.filter(({ inputs }) => inputs.length > 1))
   // A row takes effect before the records that have the same time.
   const isRow = (topic: string) => flow.sourcesOf(topic).some((node) => beforeTables.has(node))
   const ranked = flow.parts.flatMap(topicsOf)
@@ -231,9 +229,8 @@ function inputPlanner(
     const lenientAheadMs = isTimed || isFollowed ? MAX_AHEAD_MS : Infinity
     const mayLoop = !isSorted && flow.nodes.some((node) => flow.canLoop(node, topic))
     const hasOrder = !first.source!.isOwn && (!isUnordered(first) || isTimed)
-    const hasLookups = nodes.some((node) => beforeLookups.has(node))
-    const meetsOthers = hasLookups || isRow(topic) || nodes.some((node) => beforeMerges.has(node))
-    const isOnlyLookingUp = hasLookups && !isRow(topic) && !isTimed && !isFollowed
+    const isLookingUp = nodes.some((node) => beforeLookups.has(node)) && !isRow(topic)
+    const isOnlyLookingUp = isLookingUp && !isTimed && !isFollowed
     return {
       nodes,
       lane: stageOf(first).lane,
@@ -250,7 +247,7 @@ function inputPlanner(
       mayLoop,
       hasOutliers: hasOrder && (isFollowed || mayLoop || nodes.some(flow.needsOrder)),
       isJudged: hasOrder && !isOnlyLookingUp && !isUnordered(first),
-      needsLastingLead: isTimed && !meetsOthers && !isUnordered(first),
+      isLookingUp,
       jumpMs: Math.max(JUMP_MS, graceMsOf(flow, nodes)),
       isTimed,
       isFollowed,
@@ -273,7 +270,7 @@ function checkStrictIsDeclared(flow: Dataflow): void {
   const before = [...reachable(ordered, (node) => flow.dependencies(node))]
   const sinks = before.filter(({ kind }) => kind === 'keyBy')
   for (const { source } of reachable(sinks, (node) => flow.feeding(node))) {
-    if (source === undefined || (source.quietMs ?? QUIET_MS) === QUIET_MS) continue
+    if (source === undefined || (source.quietMs ?? QUIET_MS) <= QUIET_MS) continue
     const { name } = source.topic
     if (flow.sourcesOf(name).some((node) => node.source!.isStrict !== undefined)) continue
     throw new UserError(

@@ -72,6 +72,9 @@ export type StoresOf<R> = R extends object
   ? { readonly [P in keyof R as R[P] extends { readonly name: string } ? P : never]: RowsOf<R[P]> }
   : object
 
+/** The type of `running.allStores`. An instance does not learn of the changes of others. */
+export type AllStoresOf<R> = { readonly [P in keyof StoresOf<R>]: Omit<StoresOf<R>[P], 'watch'> }
+
 type RowsOf<T> =
   T extends WindowedTable<infer K, infer _V, infer A>
     ? WindowRangeRows<K, A>
@@ -90,8 +93,6 @@ export interface StoreLocator {
   /** Returns the committed state of the partitions assigned to this instance. */
   committed(store: Store): readonly { readonly partition: number; readonly rows: CommittedStore }[]
   readonly topics: TopicFacts
-  /** Whether some key has reached the store in another partition than its own. */
-  hasMisplacedKeys(store: Store): boolean
 }
 
 /** Returns the committed state of a partition that another instance owns. */
@@ -168,7 +169,8 @@ export class Queries {
       }
       return this.#windows(view, key, { from: dueText(fromMs), to: dueText(toMs) })
     }
-    const common = { entries: () => this.#entries(view), get, watch: () => this.#watch(store) }
+    const watch = view.remote === undefined && { watch: () => this.#watch(store) }
+    const common = { entries: () => this.#entries(view), get, ...watch }
     return store.kind === 'window' || store.kind === 'sliding' ? { ...common, range } : common
   }
 
@@ -254,7 +256,6 @@ export class Queries {
     const isAnywhere =
       isUnknown ||
       topics.lacksPartitioner?.(store.changelog) ||
-      this.#places.hasMisplacedKeys(store) ||
       this.#places.committed(store).length === count
     if (isAnywhere) yield reachable.filter((partition) => partition !== home)
     if (isFound() || (isUnknown ? reachable.length === count : reachable.includes(home))) return

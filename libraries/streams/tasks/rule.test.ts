@@ -76,7 +76,9 @@ describe('a topic that the application writes and reads', () => {
       const found = await resultsOf(
         (t) => {
           write(t)
-          const windows = t.stream(copies, { time: Number }).window(tumbling(10, { grace: 0 }))
+          const windows = t
+            .stream(copies, { time: Number, strict: false })
+            .window(tumbling(10, { grace: 0 }))
           windows.count('n').final().to(out, String)
         },
         async (d) => {
@@ -87,47 +89,81 @@ describe('a topic that the application writes and reads', () => {
     })
   }
 
-  const UNORDERED = 'streams.unordered_topic'
-  const PROGRAMS: Record<string, [events: string[], build: (t: Builder) => unknown]> = {
-    'has its own time': [[UNORDERED], (t) => [copy(t), t.stream(copies, { time: Number })]],
-    'is a global table': [
-      [UNORDERED],
-      (t) => [t.stream(orders).to(copies), t.table('rows', copies, { global: true })],
-    ],
-    'is a table that its writer looks up': [
-      [UNORDERED],
-      (t) => t.stream(orders).leftLookup(t.table('rows', copies), Number).to(copies),
-    ],
-    'is read by the task of an undeclared sender': [
-      ['streams.undeclared_send'],
-      (t) => [copy(t), t.stream(orders).merge(t.stream(copies)).count('n')],
-    ],
-    'is a retry loop': [
-      [],
-      (t) => t.stream(orders).merge(t.stream(copies)).filter(Number.isNaN).to(copies),
-    ],
-    'is a retry loop that feeds state': [
-      [UNORDERED],
-      (t) => {
-        const all = t.stream(orders).merge(t.stream(copies))
-        return [all.filter(Number.isNaN).to(copies), all.count('n')]
-      },
-    ],
-    'has the time of its writer': [
-      [],
-      (t) => [t.stream(copies, { time: Number }), t.stream(orders, { time: Number }).to(copies)],
-    ],
-  }
-  for (const [name, [events, build]] of Object.entries(PROGRAMS)) {
-    it(`is ${events.length > 0 ? 'reported once' : 'not reported'} if it ${name}`, async () => {
-      const d = driver(app('shop', (t) => void build(t)))
-      for (const key of 'abcd') await d.send(orders, key, 1)
-      assert.deepEqual(
-        d.logFields.map(({ event }) => event),
-        events,
-      )
+  type Options = { readonly strict?: false }
+  const loop = (t: Builder, options: Options) => t.stream(orders).merge(t.stream(copies, options))
+  const PROGRAMS: Record<string, [advice: RegExp | '', (t: Builder, options: Options) => unknown]> =
+    {
+      'has its own time': [
+        /Set time where/,
+        (t, options) => [copy(t), t.stream(copies, { ...options, time: Number }).count('n')],
+      ],
+      'is a global table': [
+        '',
+        (t) => [t.stream(orders).to(copies), t.table('rows', copies, { global: true })],
+      ],
+      'is a table that its writer looks up': [
+        /in an aggregation/,
+        (t, options) =>
+          t
+            .stream(orders)
+            .leftLookup(t.table('rows', copies, options), Number)
+            .to(copies),
+      ],
+      'is read by the task of an undeclared sender': [
+        /sendsTo of copy/,
+        (t, options) => [copy(t), loop(t, options).count('n')],
+      ],
+      'is merged with another input after an undeclared send': [
+        /sendsTo of copy/,
+        (t, options) => [
+          copy(t),
+          t
+            .stream(copies, options)
+            .merge(t.stream(numbers('x')))
+            .count('n'),
+        ],
+      ],
+      'is read by the task of a declared sender': [
+        '',
+        (t) => [copy(t, [copies]), loop(t, {}).count('n')],
+      ],
+      'is a retry loop': ['', (t) => loop(t, {}).filter(Number.isNaN).to(copies)],
+      'is a retry loop that feeds state': [
+        /with a timer/,
+        (t, options) => {
+          const all = loop(t, options)
+          return [all.filter(Number.isNaN).to(copies), all.count('n')]
+        },
+      ],
+      'has the time of its writer': [
+        '',
+        (t) => [
+          t.stream(copies, { time: Number }).count('n'),
+          t.stream(orders, { time: Number }).to(copies),
+        ],
+      ],
+    }
+  for (const [name, [advice, build]] of Object.entries(PROGRAMS)) {
+    it(`is ${advice ? 'rejected without strict: false' : 'accepted'} if it ${name}`, async () => {
+      const run = async (options: Options) => {
+        const d = driver(app('shop', (t) => void build(t, options)))
+        for (const key of 'abcd') await d.send(orders, key, 1)
+        assert.deepEqual(d.log, [])
+      }
+      if (advice) await assert.rejects(run({}), advice)
+      await run(advice ? { strict: false } : {})
     })
   }
+
+  it('commits no undeclared send, and counts every record once sendsTo is added', async () => {
+    const shop = (sendsTo: (typeof copies)[]) =>
+      app('shop', (t) => ({ copy: copy(t, sendsTo), n: loop(t, {}).count('n') }))
+    const d = driver(shop([]))
+    await assert.rejects(d.send(orders, 'k', 1), /sendsTo/)
+    assert.deepEqual(d.read(copies), [])
+    await d.upgrade(shop([copies]))
+    assert.equal(await d.stores.n.get('k'), 2)
+  })
 })
 
 describe('one rule of time', () => {
@@ -286,40 +322,46 @@ describe('one rule of time', () => {
     assert.deepEqual(found, ['100'])
   })
 
-  it('reports a record that arrives after its turn, unless its input is strict', async () => {
-    for (const strict of [false, true]) {
-      const shop = app('shop', (t) => {
-        t.stream(orders, { strict, quiet: '1m' })
-          .keyBy('all', () => 'all', string)
-          .count('n')
-      })
-      const d = driver(shop)
-      await d.send(orders, 'k', 1, { timestampMs: 5000, partition: 0 })
-      await d.send(orders, 'k', 1, { timestampMs: 1000, partition: 1 })
-      await d.advance('2m')
-      const events = d.logFields.map(({ event }) => event)
-      assert.deepEqual(events, strict ? [] : ['streams.out_of_order'])
-    }
-  })
-
-  it('waits 5 s for an empty partition if the default of quiet is written', async () => {
-    const build = (t: Builder) => {
-      const all = t.stream(orders, { quiet: '30s' }).keyBy('all', () => 'all', string)
+  it('logs nothing for disorder within the grace', async () => {
+    const shop = app('shop', (t) => {
+      const prices = t.table('prices', numbers('prices'))
+      const priced = t.stream(orders).distinct('once', { by: Number, within: '7d' })
+      const all = priced.leftLookup(prices, () => 1).keyBy('all', () => 'all', string)
       all
-        .window(tumbling(10, { grace: 0 }))
+        .window(tumbling('7d', { grace: '3d' }))
         .count('n')
-        .final()
+        .updates()
         .to(out, String)
+    })
+    const d = driver(shop, { startMs: 5 * 86_400_000 })
+    for (const at of upTo(300)) {
+      await d.advance('1m')
+      await d.send(numbers('prices'), `k${at % 7}`, at)
+      const timestampMs = 5 * 86_400_000 + at * 60_000 - ((at * 37) % 49) * 3_600_000
+      await d.send(orders, `k${at % 7}`, at, { timestampMs })
     }
-    const d = driver(app('shop', build))
-    for (const timestampMs of [0, 20]) await d.send(orders, 'k', 1, { timestampMs })
-    await d.advance('4s')
-    assert.deepEqual(d.read(out), [])
-    await d.advance('4s')
-    assert.deepEqual(values(d.read(out)), [1])
+    assert.equal(d.read(out).at(-1)!.value, 300)
+    assert.deepEqual(d.log, [])
   })
 
-  it('is the same if the default of quiet is written', async () => {
+  it('hides the duplicate of a record that is older than within', async () => {
+    const found = await resultsOf(
+      (t) => t.stream(orders).distinct('once', { by: Number, within: 60 }).to(out),
+      async (d) => {
+        for (const [id, timestampMs] of [
+          [1, 200],
+          [2, 80],
+          [2, 80],
+          [3, 260],
+          [2, 80],
+        ] as const)
+          await d.send(orders, 'k', id, { timestampMs })
+      },
+    )
+    assert.deepEqual(found, ['1', '2', '2', '3'])
+  })
+
+  it('needs no strict if quiet is shorter than its default', async () => {
     const shop = app('shop', (t) => {
       const table = t.table('prices', numbers('prices'))
       const byItem = t.stream(orders, { quiet: '30s' }).keyBy('by-item', () => 'tea', string)
@@ -406,8 +448,8 @@ describe('state that JSON does not preserve', () => {
 
   const LOST = { 'a Date': new Date(0), 'a gap': [undefined] }
   for (const [name, value] of Object.entries(LOST)) {
-    it(`is reported once for ${name}`, async () => {
-      assert.deepEqual(await eventsOf(value), ['streams.lossy_state'])
+    it(`stops the application for ${name}`, async () => {
+      await assert.rejects(eventsOf(value), /JSON does not preserve/)
     })
   }
 

@@ -5,7 +5,7 @@
  * Invariant: a step that fails leaves no state changes and no output, and only the record or result
  * that failed is dead-lettered.
  */
-import { UserError } from '../../../base/errors.ts'
+import { messageOf, UserError } from '../../../base/errors.ts'
 import type { RecordHeader } from '../../../base/wire/batch/records.ts'
 import { deadLettersOf } from '../../client/dead-letters.ts'
 import type { Log } from '../../client/observe/log.ts'
@@ -19,6 +19,7 @@ import {
   type Failed,
   failedResult,
   logDeadLetter,
+  MisplacedKey,
   RecordError,
   TooLarge,
   UnreadableState,
@@ -63,6 +64,25 @@ class ResultFailed {
     this.node = node
     this.failed = failed
     this.cause = cause
+  }
+}
+
+/** Wraps the input of a join, so that a failure for a change of a table stops the application. */
+export function irrevocable(table: Node, join: Node, forward: Forward): Forward {
+  return (key, change, timestampMs) => {
+    try {
+      forward(key, change, timestampMs)
+    } catch (cause) {
+      const isOther = cause instanceof ResultFailed || cause instanceof UserError
+      if (isOther || notReadyIn(cause) !== undefined) throw cause
+      throw new UserError(
+        `${join.name}, or an operator after it, failed for a change of ${table.name} that cannot ` +
+          `be undone: ${messageOf(cause)}. Fix the function that failed, or reject such rows ` +
+          'before the join',
+        1,
+        { code: 'conflict', cause },
+      )
+    }
   }
 }
 
@@ -218,7 +238,9 @@ export class Steps {
       return new UserError(`${app}: ${cause.message}`, 1, { code: cause.code, cause })
     }
     const error = new RecordError(failed, attempts, cause)
-    const topic = this.#deadLetterOf(node)
+    // An inferred partitioner may be the wrong one, which is no fault of the record.
+    const isInferred = cause instanceof MisplacedKey && !cause.isDeclared
+    const topic = isInferred ? undefined : this.#deadLetterOf(node)
     if (topic === undefined) {
       return withAdvice(error, failed.position?.topic ?? this.#owner.inputs[0]!.topic)
     }

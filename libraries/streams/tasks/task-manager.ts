@@ -31,7 +31,6 @@ import { type Plan, plansOf } from './plan.ts'
 import { Queries } from './queries.ts'
 import { type TakenStore, Task, type TaskDeps } from './task.ts'
 import { notedReports, type TopicReport } from './task-time.ts'
-import { logUnordered } from './unordered.ts'
 import { Warnings } from './warnings.ts'
 
 export interface TasksDeps
@@ -104,8 +103,6 @@ export class Tasks {
   readonly #highest = new Map<string, Highest>()
   /** The last reports that were taken from the offsets of each partition. */
   readonly #noted = new PartitionMap<string>()
-  /** The operators and topics that `logUnordered` has checked. */
-  readonly #writers = new Set<string>()
   /** Some task waits for reports on the input that existed at this time. */
   #wantedMs: WallMs = -1
   readonly #slots = new Map<string, Slot>()
@@ -141,18 +138,15 @@ export class Tasks {
       waiter: this.waiter,
       topics,
       committed: (one) => this.committed(one),
-      hasMisplacedKeys: (one) => this.#hasMisplacedKeys(one),
     })
-    const { warn, warnOnce, onTimeFinding } = new Warnings(clock, log)
+    const { onFuture } = new Warnings(log)
     this.globals = new GlobalTables(app.globals, this.queries, this.drops, this.waiter)
-    const checks = app.parts.flatMap((part) => keyChecksOf(part, { facts: topics, warn }))
+    const checks = app.parts.flatMap((part) => keyChecksOf(part, { facts: topics }))
     this.keyChecks = new Map(checks.map((check) => [check.topic, check]))
     this.#taskDeps = {
       ...deps,
-      warn,
-      warnOnce,
       keyChecks: this.keyChecks,
-      onTimeFinding,
+      onFuture,
       app: app.name,
       spill: deps.spill ?? new Spill(),
       wallClock: deps.wallClock ?? wallClockOf(clock),
@@ -163,15 +157,7 @@ export class Tasks {
       onWanted: (seenMs) => {
         if (seenMs > this.#wantedMs) this.#wantedMs = seenMs
       },
-      onLoops: (loops) => {
-        for (const loop of this.learn({ loops })) this.#logLoop(loop)
-      },
-      onWriter: (writer, topic) => {
-        const { flow } = this.#plans[0]!
-        const id = `${flow.nodes.indexOf(writer)} ${topic}`
-        if (!this.#writers.has(id)) logUnordered(app, flow, { writer, topic }, log)
-        this.#writers.add(id)
-      },
+      onLoops: (loops) => this.learn({ loops }),
       activity: this.activity,
       calls: this.calls,
       global: (store) => this.globals.rowsOf(store)!,
@@ -189,42 +175,24 @@ export class Tasks {
 
   /**
    * Takes note of handlers that send to input topics. The tasks that are open did not order those
-   * records, so their uncommitted work is done again. Returns the new ones.
+   * records, so their uncommitted work is done again.
    */
-  learn({ loops = [] }: Notes): readonly string[] {
+  learn({ loops = [] }: Notes): void {
     const { flow } = this.#plans[0]!
     const added = loops.filter((loop) => {
       const [name, topic] = loop.split(' ')
       const node = flow.nodes.find(({ calls }) => calls?.name === name)
       return !this.#app.loops.has(loop) && node !== undefined && flow.canLoop(node, topic!)
     })
-    if (added.length === 0) return added
+    if (added.length === 0) return
     for (const loop of added) this.#app.loops.add(loop)
     this.#plans = this.#plan()
     this.#mustReset ||= this.#slots.size > 0
-    return added
   }
 
-  /** Takes note of what other processes and earlier runs have found out about the keys. */
+  /** Takes note of what other processes and earlier runs know of the keys. Throws UserError. */
   learnKeys(positions: readonly Position[]): void {
     for (const { topic, keys } of positions) if (keys) this.keyChecks.get(topic)?.learn(keys)
-  }
-
-  #hasMisplacedKeys(store: Store): boolean {
-    const part = this.#app.parts.find(({ stores }) => stores.some((node) => node.store === store))
-    const topics = part === undefined ? [] : topicsOf(part)
-    return topics.some((topic) => this.keyChecks.get(topic)?.notes?.misplacedBy !== undefined)
-  }
-
-  #logLoop(loop: string): void {
-    const [handler, topic] = loop.split(' ') as [string, string]
-    // A task that reads nothing else cannot have gone ahead of the first record.
-    if (this.#plans.some(({ inputs }) => inputs.has(topic) && inputs.size === 1)) return
-    this.#deps.log(
-      `${handler} sends to ${topic}, whose readers have not waited for it until now; add the ` +
-        'topic to its option sendsTo, so that they do from the start',
-      { event: 'streams.undeclared_send', handler, topic },
-    )
   }
 
   /** Whether tasks depend on the positions that other instances commit, and how urgently. */
@@ -323,7 +291,10 @@ export class Tasks {
     this.#onSlotsChanged()
     if (slot.task !== undefined) slot.task.isDropped = true
     this.calls.abortDropped()
-    for (const { committed } of slot.loaded.values()) void committed.close()
+    for (const { committed, lastKeys } of slot.loaded.values()) {
+      void committed.close()
+      void lastKeys?.close()
+    }
   }
 
   /** Returns the partitions of a store that this instance hosts. */

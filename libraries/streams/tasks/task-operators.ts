@@ -1,4 +1,5 @@
 /** Opens the operators of a task, and connects them within and across its stages. */
+import type { Clock } from '../../../base/clock.ts'
 import type { ProducerRecord } from '../../client/producer-record.ts'
 import { ROW_CHANGES, type RowChange } from '../flow/tables/table.ts'
 import { eagerPortOf, joined } from '../flow/updates.ts'
@@ -17,18 +18,17 @@ import { beforePhases, END, earlier, Moment, type ProgressMs, type WallMs } from
 import { withLoopStamp, withStamp } from '../time/stamp-headers.ts'
 import type { WallClock } from '../time/wall-clock.ts'
 import { OperatorClock } from './clock.ts'
+import { FirstBacklog } from './first-backlog.ts'
 import type { Lane } from './lane.ts'
-import { MissedRows } from './missed-rows.ts'
 import { History, Waiting } from './pending-stores.ts'
 import type { Plan } from './plan.ts'
-import type { Steps } from './steps.ts'
-import { durationText } from './warnings.ts'
+import { irrevocable, type Steps } from './steps.ts'
+import { unorderedError } from './unordered.ts'
 
 export interface OperatorsDeps {
   readonly app: string
+  readonly clock: Clock
   readonly wallClock: WallClock
-  readonly warn: TaskContext['warn']
-  readonly warnOnce: TaskContext['warn']
   readonly isEager: boolean
   readonly topics: TopicFacts
   readonly global: (store: Store) => CommittedStore
@@ -36,8 +36,6 @@ export interface OperatorsDeps {
   readonly onWanted: (seenMs: WallMs) => void
   /** Called when a handler turns out to write to an input topic. */
   readonly onLoops: (loops: readonly string[]) => void
-  /** Called when an operator is known to write to a topic. It may be called again for the same. */
-  readonly onWriter: (writer: Node, topic: string) => void
 }
 
 /** The task in which the operators run. */
@@ -48,6 +46,8 @@ export interface Host {
   readonly lanes: ReadonlyMap<number, Lane>
   readonly loaded: ReadonlyMap<string, LoadedStore>
   awaitRow(waitMs: number): void
+  /** Stops the application without another commit. */
+  fail(error: Error): void
 }
 
 /** How long a table with `time` keeps the rows that no record has passed. */
@@ -55,9 +55,9 @@ const UNREAD_HISTORY_MS = 3_600_000
 
 export class Operators {
   readonly keepers = new Map<Node, Keeper>()
+  readonly firstBacklog: FirstBacklog
   readonly #host: Host
   readonly #deps: OperatorsDeps
-  readonly #missed = new MissedRows()
   readonly #opened = new Map<Node, Forward>()
   /** The tables that an operator in a later stage reads. */
   readonly #histories = new Map<Node, { readonly history: History; readonly readers: Node[] }>()
@@ -68,6 +68,9 @@ export class Operators {
     this.#host = host
     this.#deps = deps
     const { part, stageOf } = host.plan
+    this.firstBacklog = new FirstBacklog(part.stores, host.loaded, (table, key) =>
+      this.#rowOf(table, key, 0),
+    )
     for (const node of part.nodes) {
       if (node.pending === undefined) continue
       const Kind = node.pending.table === undefined ? Waiting : History
@@ -101,10 +104,6 @@ export class Operators {
     return forward
   }
 
-  checkMissedRows(): void {
-    this.#missed.check(this.#host.loaded, this.#host.steps.moment.ms, this.#deps.warnOnce)
-  }
-
   /** Forgets the earlier rows that no reader needs any more. No call may be in progress. */
   trimHistories(): void {
     const { lanes, plan, steps } = this.#host
@@ -136,10 +135,14 @@ export class Operators {
 
   /**
    * Passes a table's changes to an operator, when a failure can no longer undo them. The operator
-   * then fails alone, so that the others miss no change, and the row counts as absent for it.
+   * then fails alone, so that the others miss no change, and the row counts as absent for it. A
+   * join would still read the row for its later results, so its failure stops the application.
    */
   follower(table: Node, taker: Node): Forward {
     const forward = this.entranceOf(taker)
+    if (taker.kind.startsWith('table ') && taker.reads !== undefined) {
+      return this.#host.steps.alone(table, irrevocable(table, taker, forward))
+    }
     return this.#host.steps.alone(table, forward, (key, change, timestampMs) => {
       const { before } = change as RowChange
       forward(key, { before, after: undefined } satisfies RowChange, timestampMs)
@@ -246,7 +249,6 @@ export class Operators {
       written.length > 0 || flow.takers(node).some((one) => flow.needsOrder(one.node))
     const history = this.#histories.get(node)?.history
     const sentTo = new Set<string>()
-    if (node.sink?.isOwn === false) this.#onWriter(node, node.sink.topic)
     return {
       partition,
       undo: steps.undo,
@@ -257,13 +259,8 @@ export class Operators {
       horizonMs: () =>
         clock!.plan.eventMsAt(this.#host.lanes.get(plan.stageOf(node).lane)!.passedMs),
       isOutlier: (ms) => isAheadOfClock(ms, steps.moment.ms),
-      checkRowTime: (table, key, row, timestampMs) => {
-        if (row.value === undefined && !isUnordered(table)) {
-          this.#missed.add(table.store!, key, timestampMs, this.#deps.wallClock.nowMs())
-        }
-        this.#checkRowTime(node, table, row, timestampMs)
-      },
-      warn: this.#deps.warn,
+      checkMiss: (table, key, timestampMs) => this.firstBacklog.checkMiss(table, key, timestampMs),
+      leadMs: (timestampMs) => this.#leadMs(timestampMs),
       momentOf: (dueMs) => {
         const { ms, tie } = clock!.stampOf(dueMs)
         return new Moment(ms, tie, clock!.instant.seenMs)
@@ -276,7 +273,7 @@ export class Operators {
         steps.send(topic, isStamped ? this.#stamped(node, topic, placed, steps.moment) : placed)
       },
       stamped: (topic, record, moment) => {
-        if (!sentTo.has(topic)) this.#onWriter(node, topic)
+        if (!sentTo.has(topic)) this.#onSend(node, topic)
         sentTo.add(topic)
         return written.includes(topic) ? this.#stamped(node, topic, record, moment) : record
       },
@@ -291,8 +288,9 @@ export class Operators {
           if (!isUnordered(node)) history.add({ ms, tie }, seenMs, key, row)
           else {
             // The history may have forgotten the previous change, but the row has its time.
-            const stamp = { ms: Math.max(timestampMs, row.timestampMs), tie }
-            this.#onRow(timestampMs, history.add(stamp, seenMs, key, row))
+            const isFirst = node.source!.isBackdated && row.value === undefined && !history.has(key)
+            const stamp = { ms: isFirst ? 0 : Math.max(timestampMs, row.timestampMs), tie }
+            this.#changeMs = history.add(stamp, seenMs, key, row)
           }
         }),
       drop: (owner, reason) => steps.drop(owner, reason),
@@ -301,40 +299,18 @@ export class Operators {
     }
   }
 
-  /** Notes when the current row of a table with `time` takes effect, and logs a long delay. */
-  #onRow(timestampMs: number, clockMs: ProgressMs): void {
-    this.#changeMs = clockMs
-    const { input } = this.#host.steps
-    if (input === undefined || clockMs - timestampMs <= JUMP_MS) return
-    const { topic, partition, record } = input
-    const { offset } = record
-    const delay = durationText(clockMs - timestampMs)
-    this.#deps.warn(
-      `the row at ${topic}-${partition} offset ${offset} is ${delay} ` +
-        'behind the previous row of its key, and takes effect only after it',
-      { event: 'streams.time_outlier', topic, partition, offset, timestampMs, clockMs },
-    )
+  /** The place of a future record is at most the present, but rows can be as far ahead as it. */
+  #leadMs(timestampMs: number): number {
+    const { ms } = this.#host.steps.moment
+    if (timestampMs <= ms + JUMP_MS) return 0
+    return ms >= this.#deps.clock.nowMs() - JUMP_MS ? timestampMs - ms : 0
   }
 
-  #checkRowTime(lookup: Node, table: Node, row: Row, timestampMs: number): void {
-    if (row.timestampMs <= timestampMs + JUMP_MS) return
-    const { steps, plan, partition } = this.#host
-    const clockMs = steps.moment.ms
-    // The result of a window is meant to see the rows of the time at which the window closes.
-    const isBehind = timestampMs + JUMP_MS < plan.timeOf(lookup)(clockMs - 1)
-    if (!isBehind || row.timestampMs > clockMs) return
-    this.#deps.warn(
-      `a record in partition ${partition} has looked up a row of ${table.name} that is ` +
-        `${durationText(row.timestampMs - timestampMs)} newer than itself, because it follows a ` +
-        'record with a later time; check the clocks of the producers',
-      { event: 'streams.lookup_ahead', table: table.name, partition, timestampMs, clockMs },
-    )
-  }
-
-  #onWriter(node: Node, topic: string): void {
-    const { onLoops, onWriter } = this.#deps
-    if (this.#host.plan.flow.canLoop(node, topic)) onLoops([`${node.name} ${topic}`])
-    else onWriter(node, topic)
+  #onSend(handler: Node, topic: string): void {
+    const { flow } = this.#host.plan
+    const error = unorderedError(flow, handler, topic)
+    if (error !== undefined) this.#host.fail(error)
+    else if (flow.canLoop(handler, topic)) this.#deps.onLoops([`${handler.name} ${topic}`])
   }
 
   #rowOf(table: Node, key: unknown, aheadMs: number): Row {

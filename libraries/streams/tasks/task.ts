@@ -41,8 +41,6 @@ const CALLS_SPAN_MS = 3_600_000
 const UNFINISHED_BYTES_MAX = 4 * 1024 * 1024
 /** Stores estimate their changes from samples, so the size of the input is a lower bound. */
 const STATE_BYTES_PER_INPUT_BYTE = 0.25
-/** Producers that write at the same time differ by less than this. */
-const LOGGED_BEHIND_MS = 1000
 
 export interface TaskDeps extends StepsDeps, TimeDeps, OperatorsDeps {
   readonly activity: Activity
@@ -50,7 +48,6 @@ export interface TaskDeps extends StepsDeps, TimeDeps, OperatorsDeps {
   /** Whether the process has had records recently, so that more watermarks are likely to follow. */
   readonly isBusy: () => boolean
   readonly mayCommitInPart?: boolean
-  readonly warnOnce: OperatorsDeps['warn']
   readonly untilMs: () => ProgressMs
   /** Called when asynchronous work has finished. */
   readonly onProgress: (task: Task) => void
@@ -105,7 +102,8 @@ export class Task implements StepsOwner, Worker {
   /** Whether the task has done more than follow watermarks since then, or a tick has passed. */
   #isCommitDue = false
   #inputBytes = 0
-  #behindTopic = ''
+  /** When the task was opened, by the clock of the records' timestamps. */
+  readonly #openedMs: number
   /** Whether the task has stopped because its partitions are released, and not for an error. */
   #isFinishing = false
   /** Records up to this place start without waiting for the running calls. */
@@ -126,6 +124,7 @@ export class Task implements StepsOwner, Worker {
     this.partition = partition
     this.serial = serial
     this.#deps = deps
+    this.#openedMs = deps.clock.nowMs()
     const steps = new Steps(plan, this, deps)
     this.#steps = steps
     this.#time = new TaskTime(plan, inputs, this, deps)
@@ -136,7 +135,8 @@ export class Task implements StepsOwner, Worker {
     this.#callsToMs = plan.part.nodes.some(({ kind }) => kind === 'timers') ? -1 : Infinity
     const { lanes } = this.#time
     const awaitRow = (waitMs: number) => this.#awaitRow(waitMs)
-    const host = { plan, partition, steps, lanes, loaded, awaitRow }
+    const fail = (error: Error) => this.stop(error, false)
+    const host = { plan, partition, steps, lanes, loaded, awaitRow, fail }
     this.#operators = new Operators(host, deps)
     this.#entrances = new Map(
       inputs.map((input) => {
@@ -198,18 +198,6 @@ export class Task implements StepsOwner, Worker {
 
   onTime(): void {
     this.#hasTimePassed = true
-  }
-
-  onBehind({ topic }: Input, behindMs: number): void {
-    if (behindMs < LOGGED_BEHIND_MS || this.plan.part.stores.length === 0) return
-    // Many records can be behind, and building their messages would slow the task.
-    if (topic === this.#behindTopic) return
-    this.#behindTopic = topic
-    this.#deps.warnOnce(
-      `a record of ${topic} arrived after others that are ${Math.round(behindMs / 1000)} s later ` +
-        'had been processed; if the order matters, read the input with { strict: true }',
-      { event: 'streams.out_of_order', topic, behindMs },
-    )
   }
 
   onWanted(seenMs: WallMs): void {
@@ -458,6 +446,7 @@ export class Task implements StepsOwner, Worker {
     if (table !== undefined && this.#deps.topics.backupOf(table) !== undefined) {
       notes = { ...notes, loggedAs: table.name }
     }
+    if (this.#isInFirstBacklog(input)) notes = { ...notes, isFirstBacklog: true }
     for (const one of this.#samples.values()) {
       if (one.input !== input) continue
       const samples = Object.fromEntries(one.samples.map(({ probe, note }) => [probe.name, note]))
@@ -469,6 +458,16 @@ export class Task implements StepsOwner, Worker {
         notes = { ...notes, keyDefaults: { ...notes.keyDefaults, [check.store.name]: note } }
     }
     return notes
+  }
+
+  /** Whether lookups can still precede a row that an input's table had at the first start. */
+  #isInFirstBacklog({ nodes: [table], isCaughtUp, highestMs }: Input): boolean {
+    const { firstBacklog } = this.#operators
+    if (!firstBacklog.has(table!)) return false
+    const passedMs = Math.min(...Array.from(this.#time.lanes.values(), (lane) => lane.passedMs))
+    if (passedMs >= this.#openedMs || (isCaughtUp && passedMs >= highestMs))
+      firstBacklog.end(table!)
+    return firstBacklog.has(table!)
   }
 
   /** Returns the position before an input's oldest record whose results are not complete. */
@@ -504,11 +503,10 @@ export class Task implements StepsOwner, Worker {
       if (check !== undefined) changes.every(({ storeKey }) => check.add(storeKey))
       const lostPart = lostPartOf(store, changes[0])
       if (lostPart !== undefined) {
-        this.#deps.warnOnce(
-          `the state of ${store.name} contains ${lostPart}, which JSON does not preserve, so its ` +
-            'results change when it is read back; use plain objects and arrays, or pass a codec',
-          { event: 'streams.lossy_state', store: store.name },
-        )
+        const text =
+          `the state of ${store.name} contains ${lostPart}, which JSON does not preserve. Use ` +
+          'plain objects and arrays, numbers for times and null for gaps, or pass a codec'
+        this.stop(new UserError(`${this.#deps.app}: ${text}`), false)
       }
       const input = this.inputs.find((one) => one.topic === store.changelog)
       stores.push({ store, changes, written: topic ?? input!.nextOffset })
@@ -522,7 +520,6 @@ export class Task implements StepsOwner, Worker {
   }
 
   onCommitted(): void {
-    if (!this.isDropped) this.#operators.checkMissedRows()
     for (const keeper of this.#keepers) keeper.onCommitted()
   }
 

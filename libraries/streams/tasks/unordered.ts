@@ -1,38 +1,41 @@
-/** Explains why an application cannot keep the order of time through a topic that it writes. */
-import type { Log } from '../../client/observe/log.ts'
-import type { Dataflow } from '../graph/dataflow.ts'
-import type { Definition } from '../graph/definition.ts'
+/** Rejects a program that cannot keep the order of time through a topic that it writes. */
+import { UserError } from '../../../base/errors.ts'
+import { type Dataflow, isDeclared } from '../graph/dataflow.ts'
 import type { Node } from '../graph/graph.ts'
 
-/** Logs a writer whose records are read out of order, if that can change the results. */
-export function logUnordered(
-  app: Definition,
-  flow: Dataflow,
-  { writer, topic }: { readonly writer: Node; readonly topic: string },
-  log: Log,
-): void {
-  const warn = (reason: string, remedy: string) => {
-    const text = `${app.name} writes ${topic} and ${reason}, so its results can depend on timing`
-    log(`${text}; ${remedy}`, { event: 'streams.unordered_topic', topic })
-  }
-  const readers = flow.sourcesOf(topic)
-  if (app.globals.some(({ changelog }) => changelog === topic)) {
-    warn('reads it as a global table', 'use keyBy and a table that is not global')
-  } else if (readers.length === 0 || flow.writtenBy(writer).includes(topic)) {
-    return
-  } else if (flow.isFeedback(writer, topic)) {
-    if (readers.some(({ store }) => store !== undefined)) {
-      warn('reads it as a table before it writes', 'keep the rows in an aggregation or a handler')
-    } else if (readers.some(flow.needsOrder)) {
-      warn('feeds it back into its own input', 'repeat the work with a timer or attempts')
+/** Throws the first `unorderedError` among the writers that the program declares. */
+export function checkOrdered(flow: Dataflow): void {
+  for (const writer of flow.nodes) {
+    for (const topic of writer.sendsTo ?? (writer.sink ? [writer.sink.topic] : [])) {
+      const error = unorderedError(flow, writer, topic)
+      if (error !== undefined) throw error
     }
-  } else if (flow.hasOwnTime(writer, topic)) {
-    warn('reads it with another time', 'set the option time where the records are first read')
-  } else {
-    log(
-      `${writer.name} sends to ${topic}, whose readers do not wait for it; add the topic to its ` +
-        'option sendsTo',
-      { event: 'streams.undeclared_send', handler: writer.name!, topic },
-    )
   }
+}
+
+/** Returns an error if a writer's records are read out of order, and results depend on that. */
+export function unorderedError(flow: Dataflow, writer: Node, topic: string): UserError | undefined {
+  const readers = flow.sourcesOf(topic)
+  if (flow.writtenBy(writer).includes(topic) || !readers.some(flow.needsOrder)) return undefined
+  if (readers.some(({ source }) => source!.isStrict === false)) return undefined
+  const errorOf = (reason: string, remedy: string) =>
+    new UserError(
+      `the application writes ${topic} and ${reason}, so its results would depend on timing. ` +
+        `${remedy}, or read ${topic} with { strict: false } if the order does not matter`,
+      1,
+      { code: 'conflict' },
+    )
+  if (flow.isFeedback(writer, topic)) {
+    return readers.some(({ store }) => store !== undefined)
+      ? errorOf('reads it as a table first', 'Keep the rows in an aggregation or a handler')
+      : errorOf('feeds it back into its own input', 'Repeat the work with a timer or attempts')
+  }
+  if (flow.hasOwnTime(writer, topic)) {
+    return errorOf('reads it with another time', 'Set time where the records are first read')
+  }
+  // A task that reads nothing else cannot have gone ahead of the first record.
+  const { sources } = flow.partOf(readers[0]!)
+  const isAlone = sources.every((one) => readers.includes(one))
+  if (isDeclared(writer, topic) || (isAlone && flow.canLoop(writer, topic))) return undefined
+  return errorOf('does not wait for it', `Add the topic to the option sendsTo of ${writer.name}`)
 }

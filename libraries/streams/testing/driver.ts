@@ -216,7 +216,7 @@ export class Driver<R = unknown> {
     await this.crash()
   }
 
-  /** Shuts the application down cleanly and starts a new version on the same offsets and state. */
+  /** Starts a new version on the same offsets and state, also if this one has failed. */
   async upgrade<N>(
     release: App<N>,
     options: Pick<StartOptions, 'accept'> = {},
@@ -224,7 +224,7 @@ export class Driver<R = unknown> {
     checkOptionNames('upgrade()', options, { accept: true })
     const app = { ...release, accepted: options.accept }
     await this.#ready
-    await this.#settle()
+    if (this.#failure === undefined) await this.#settle()
     const upgraded = this as unknown as Driver<N>
     const next = this.#compare(app)
     await checkLeftovers(app, this.#topology, next, {
@@ -239,6 +239,7 @@ export class Driver<R = unknown> {
     const previous = [this.#app, this.#topology, this.#created] as const
     this.#adopt(app, next)
     upgraded.#app = app
+    this.#failure = undefined
     try {
       await this.#reopen()
     } catch (error) {

@@ -59,11 +59,9 @@ export class LaneProgress {
     return later(this.#done === START ? START : after(this.#done), this.#horizon)
   }
 
-  /** Notes that a record starts. Returns false if it is not the latest one so far. */
-  start(stamp: Stamp): boolean {
-    if (!isBefore(this.#reached, stamp)) return false
-    this.#reached = stamp
-    return true
+  /** Notes that a record starts. */
+  start(stamp: Stamp): void {
+    this.#reached = later(this.#reached, stamp)
   }
 
   /** Notes that every record which has been started is processed. */

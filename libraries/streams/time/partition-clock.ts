@@ -2,15 +2,10 @@
  * Decides which timestamps move the clock of an input partition (decision 34). One that does not
  * is an outlier, whose record is processed like any other.
  *
- * A jump is a time that is more than `jumpMs` ahead of the clock. Every other time moves the clock.
- *
- * 1. A jump is an outlier if the records that follow it, its witnesses, return from it.
- *    A stream with lookups, but without windows or timers, accepts a past time unless a long run
- *    of records returns from it.
- * 2. A leap is a jump into the future that the partition's earlier lead over the wall clock does
- *    not explain. It is an outlier unless its witnesses confirm it.
- * 3. If a leap could make punctual records late, and the topic meets no other in a lookup, join or
- *    merge, its lead must also last. One batch does not.
+ * A time that is ahead of the wall clock never moves the clock. Any other time does, unless it is
+ * a jump, more than `jumpMs` ahead of the clock, from which the records that follow it return.
+ * These are its witnesses. A stream with lookups, but without windows or timers, accepts a jump
+ * unless a long run of records returns from it.
  */
 import { assert } from '../../../base/assert.ts'
 import type { EventMs, ProgressMs, WallMs } from './stamp.ts'
@@ -22,9 +17,6 @@ export const CONFIRMATIONS = 32
 /** The limits on the records after a jump that are examined. */
 export const WITNESSES_MAX = 256
 const WITNESS_BYTES_MAX = 4 * 1024 * 1024
-/** Future records that keep arriving for this long, or are this many, are not one batch. */
-const LASTING_MS = 3000
-const LASTING_RECORDS = 2000
 /** How long a sudden jump at the end of its partition waits for witnesses. */
 export const JUMP_WAIT_MS = 5000
 /** No traffic pauses for 20 years, so the earlier side of such a jump comes from a wrong clock. */
@@ -99,6 +91,14 @@ export function hasRunBefore(timeMs: number, witnessAt: WitnessAt): boolean | un
   return false
 }
 
+/** Consecutive records from the future: when the first arrived, and the first and last time. */
+interface FutureRun {
+  readonly sinceMs: WallMs
+  readonly firstMs: EventMs
+  lastMs: EventMs
+  count: number
+}
+
 /** Invariant: `reachedMs` never decreases. */
 export class PartitionClock {
   readonly #jumpMs: number
@@ -107,10 +107,8 @@ export class PartitionClock {
   #lagMs: number
   /** The lag of a punctual record: 0, except in the test driver, whose `WallMs` starts at 0. */
   readonly #punctualLagMs: number
-  /** Set while the latest records are all outliers: when the first arrived, and their times. */
-  #outliers: { readonly sinceMs: WallMs; readonly firstMs: EventMs; lastMs: EventMs } | undefined
-  /** The number of those outliers. */
-  #outlierCount = 0
+  /** Set while the latest records are all from the future. */
+  #future: FutureRun | undefined
 
   /** `startMs` is the time that the partition is taken to have at `nowMs`, if it has no clock. */
   constructor(reachedMs: ProgressMs, startMs: number, nowMs: WallMs, jumpMs: number) {
@@ -123,10 +121,6 @@ export class PartitionClock {
   /** The place of the last record that has been processed, or -1. */
   get reachedMs(): ProgressMs {
     return this.#reachedMs
-  }
-
-  get outlierCount(): number {
-    return this.#outlierCount
   }
 
   /** Returns the time of a punctual record that arrives at `arrivedMs`. */
@@ -146,53 +140,44 @@ export class PartitionClock {
     return timeMs > Math.max(clockMs, expectedMs) + this.#jumpMs
   }
 
-  isLeap(clockMs: ProgressMs, timeMs: number, arrivedMs: WallMs): boolean {
-    return this.isSudden(clockMs, timeMs, arrivedMs) && this.wasFuture(timeMs, arrivedMs)
-  }
-
   /**
-   * Whether the lead of a leap lasts: future records keep arriving, or their times advance by as
-   * much as the lead, as in a simulation. It does not if punctual records return before that.
-   * Returns undefined if the witnesses run out first.
+   * Counts the run of future records that the current one belongs to, as far as its witnesses go.
+   * The count is 0 if one of them ends the run, and is not final if they have run out.
    */
-  lasts(leap: Witness, witnessAt: WitnessAt): boolean | undefined {
-    const { sinceMs = leap.arrivedMs, firstMs = leap.timeMs } = this.#outliers ?? {}
-    const leadMs = leap.timeMs - this.punctualMsAt(leap.arrivedMs)
-    let [returning, sizeBytes] = [0, 0]
-    for (let at = 0; at < LASTING_RECORDS && sizeBytes < WITNESS_BYTES_MAX; at++) {
-      const witness = at === 0 ? leap : witnessAt(at - 1)
-      if (witness === undefined) return undefined
-      const { timeMs, arrivedMs } = witness
+  futureRun(witnessAt: WitnessAt): { readonly count: number; readonly isFinal: boolean } {
+    let [count, sizeBytes] = [(this.#future?.count ?? 0) + 1, 0]
+    for (let at = 0; at < WITNESSES_MAX && sizeBytes < WITNESS_BYTES_MAX; at++) {
+      const witness = witnessAt(at)
+      if (witness === undefined) return { count, isFinal: false }
       sizeBytes += witness.sizeBytes
-      if (this.wasFuture(timeMs, arrivedMs)) {
-        if (arrivedMs - sinceMs >= LASTING_MS || timeMs - firstMs >= leadMs) return true
-      } else if (timeMs >= 0 && timeMs < leap.timeMs - this.#jumpMs) returning++
-      if (returning === RETURNS) return false
+      if (this.wasFuture(witness.timeMs, witness.arrivedMs)) count++
+      else if (witness.timeMs >= 0) return { count: 0, isFinal: true }
     }
-    return true
+    return { count, isFinal: true }
   }
 
   /**
-   * Returns the time that a silent partition has reached by `atMs`, or -1. If its last records were
-   * outliers, nothing has disproved them, so time approaches them at the pace of the wall clock.
+   * Returns the time that the partition has reached at `atMs`, or -1. Once it has had only future
+   * records for `waitMs`, it advances at the pace of the wall clock. It keeps its earlier lag until
+   * the time of the first one is past, when a backlog would accept that time too.
    */
-  pacedMsAt(atMs: WallMs): ProgressMs {
-    if (this.#outliers === undefined) return -1
-    return Math.floor(Math.min(this.#outliers.lastMs, atMs - this.#lagMs))
+  pacedMsAt(atMs: WallMs, waitMs: number): ProgressMs {
+    const run = this.#future
+    if (run === undefined || atMs - run.sinceMs < waitMs) return -1
+    const presentMs = this.punctualMsAt(atMs)
+    const pacedMs = run.firstMs + waitMs <= presentMs ? presentMs : atMs - this.#lagMs
+    return Math.floor(Math.min(run.lastMs, presentMs, pacedMs))
   }
 
   /** Accounts for a record that has been processed. `timeMs` is -1 if it has no valid time. */
-  pass(timeMs: EventMs, placeMs: ProgressMs, arrivedMs: WallMs): void {
+  pass(timeMs: EventMs, placeMs: ProgressMs, arrivedMs: WallMs, isFuture: boolean): void {
     assert(placeMs >= this.#reachedMs, "a partition's clock never goes back")
     this.#reachedMs = placeMs
     if (timeMs === Number(placeMs)) this.#lagMs = arrivedMs - timeMs
-    if (timeMs > placeMs) {
-      this.#outliers ??= { sinceMs: arrivedMs, firstMs: timeMs, lastMs: timeMs }
-      this.#outliers.lastMs = timeMs
-      this.#outlierCount++
-    } else if (timeMs >= 0) {
-      this.#outliers = undefined
-      this.#outlierCount = 0
-    }
+    if (isFuture) {
+      this.#future ??= { sinceMs: arrivedMs, firstMs: timeMs, lastMs: timeMs, count: 0 }
+      this.#future.lastMs = timeMs
+      this.#future.count++
+    } else if (timeMs >= 0) this.#future = undefined
   }
 }

@@ -35,11 +35,11 @@ export function measureNexmark(
   seconds: number,
 ): Promise<Results> {
   return measureProgram(async (server, cluster, state) => {
-    const names = ['people', 'auctions', 'bids', 'labels', 'results']
-    await createTopics(
-      server.ports.kafka,
-      names.map((name) => ({ name, partitions: PARTITIONS })),
-    )
+    const names = ['people', 'auctions', 'bids', 'results']
+    await createTopics(server.ports.kafka, [
+      ...names.map((name) => ({ name, partitions: PARTITIONS })),
+      { name: 'labels', partitions: PARTITIONS, configs: { 'cleanup.policy': 'compact' } },
+    ])
     const read = inputsOf(app(GROUP, (t) => void QUERIES[query](t)))
     const count = seconds * NEXMARK_EVENTS_A_SECOND
     const producer = new Producer(cluster)

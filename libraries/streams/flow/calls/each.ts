@@ -55,10 +55,10 @@ interface Arrival {
   readonly timestampMs: number
 }
 
-/** A timer that is behind fires this often before it skips, so that a finite series completes. */
+/** A timer that is behind fires this often before it fails, so that a finite series completes. */
 const REPEATS_MAX = 1000
 
-/** A gap is also doubted if it is this long, and a timer would fire this often in it. */
+/** A timer is too far behind if the gap is this long, and it would fire this often in it. */
 const LONG_GAP_MS = 30 * 86_400_000
 const GAP_REPEATS_MAX = 1_000_000
 
@@ -199,35 +199,24 @@ class Keys implements Handler, Keeper {
     this.#overdue.set(id, attempt.moment.deferred())
   }
 
-  /**
-   * Moves a repeating timer to the present if a wrong timestamp has set it far in the past, because
-   * it would fire for each period since then. `setAtMs` is the event time at which a record has
-   * just set the timer, or -1.
-   */
-  limitRepeats(id: string, attempt: Attempt, setAtMs: number, origin: Ticket): void {
-    const { dueMs, timestampMs: firedMs } = attempt
+  /** Counts the firings of a repeating timer that is too far behind to catch up. */
+  countRepeat(id: string, { dueMs, timestampMs: firedMs }: Attempt, timeMs: number): void {
     const firedCount = (this.#repeats.get(id) ?? 0) + 1
     this.#repeats.delete(id)
     if (typeof dueMs !== 'number') return
     const periodMs = dueMs - firedMs
     const gapMsMax = Math.min(GAP_MS_MAX, Math.max(LONG_GAP_MS, GAP_REPEATS_MAX * periodMs))
-    const horizonMs = this.#task.horizonMs()
-    const presentMs = setAtMs === -1 && horizonMs - firedMs > gapMsMax ? horizonMs : setAtMs
-    if (dueMs > presentMs) return
-    const count = Math.floor((presentMs - dueMs) / periodMs) + 1
-    if (firedCount < REPEATS_MAX) {
-      this.#repeats.set(id, firedCount)
-      return
-    }
+    const gapMs = Math.max(timeMs, this.#task.horizonMs()) - dueMs
     // Mutation test: streams-repeat-timer
-    attempt.dueMs = dueMs + count * periodMs
-    const { topic, partition, offset } = origin
-    const key = bytesOf(id).toString()
-    const cause = offset < 0 ? 'a record' : `${topic}-${partition} offset ${offset}`
-    this.#task.warn(
-      `${this.name} skipped ${count} firings of the timer of key ${key}, which ${cause} had set ` +
-        'far in the past; check the clock of its producer',
-      { event: 'streams.timer_skipped', handler: this.name, key, count },
+    if (gapMs > gapMsMax) this.#repeats.set(id, firedCount)
+  }
+
+  /** Throws if a timer would fire for each period since a wrong timestamp. */
+  checkRepeats(id: string, dueMs: number): void {
+    if ((this.#repeats.get(id) ?? 0) < REPEATS_MAX) return
+    throw new Error(
+      `it repeats at ${new Date(dueMs).toISOString()}, too far behind the clock to catch up, ` +
+        'so onTimer must set it to the present or let it end',
     )
   }
 
@@ -312,8 +301,7 @@ class KeyJob implements Job {
   onSuccess(): boolean {
     const attempt = this.#attempt
     if (attempt !== undefined) {
-      const setAtMs = this.#isHandled ? this.#timeMs : -1
-      if (attempt.isTimer) this.#keys.limitRepeats(this.#id, attempt, setAtMs, this.#ticket)
+      if (attempt.isTimer) this.#keys.countRepeat(this.#id, attempt, this.#timeMs)
       else if (this.#isForRecord && this.#keys.spec.isUndecoded) {
         this.#keys.keepSpelling(this.#id, this.#arrival!.value as Undecoded, attempt)
       }
@@ -328,6 +316,7 @@ class KeyJob implements Job {
       // Remove the timer, and nothing else.
       const { timestampMs, moment } = this.#attempt!
       const empty = new Attempt(this.#keys, this.#id, timestampMs, undefined, moment)
+      this.#keys.countRepeat(this.#id, empty, this.#timeMs)
       this.#keys.keep(this.#id, this.#key, empty, this.#ticket)
     }
     return this.#goOn()
@@ -362,6 +351,7 @@ class KeyJob implements Job {
     const moment = this.#keys.momentOf(this.#id, timestampMs)
     const attempt = new Attempt(this.#keys, this.#id, timestampMs, undefined, moment)
     this.#attempt = attempt
+    this.#keys.checkRepeats(this.#id, timestampMs)
     this.#key = decodedPart(bytesOf(this.#id), this.#keys.spec.key!, 'key')
     return this.#keys.spec.onTimer!(new Context(this.#key, attempt, signal))
   }

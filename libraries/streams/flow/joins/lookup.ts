@@ -45,10 +45,12 @@ export function lookup(input: Edge, table: Node, { by, wait, isLeft, join }: Loo
         if (value === null) return task.drop(node, 'null_value')
         const rowKey = by === undefined ? key : synchronous(by(value, key), 'by')
         const hasKey = rowKey !== null && rowKey !== undefined
-        let row = hasKey ? find(task, table, rowKey, timestampMs, 0) : undefined
+        const leadMs = task.leadMs(timestampMs)
+        let row = hasKey ? find(task, table, rowKey, leadMs) : undefined
         if (row === undefined && hasKey && waitMs > 0)
-          row = find(task, table, rowKey, timestampMs, waitMs)
+          row = find(task, table, rowKey, leadMs + waitMs)
         if (row === undefined && hasKey && waitMs > 0) task.awaitRow(waitMs)
+        if (row === undefined && hasKey) task.checkMiss(table, rowKey, timestampMs)
         if (row === undefined && !isLeft) return task.drop(node, hasKey ? 'unmatched' : 'null_key')
         forward?.(key, synchronous(join(value, row, key), node.kind), timestampMs)
       }
@@ -57,18 +59,8 @@ export function lookup(input: Edge, table: Node, { by, wait, isLeft, join }: Loo
   return node
 }
 
-function find(
-  task: TaskContext,
-  table: Node,
-  key: unknown,
-  timestampMs: number,
-  aheadMs: number,
-): unknown {
-  if (!isGlobal(table)) {
-    const row = task.rowOf(table, key, aheadMs)
-    task.checkRowTime(table, key, row, timestampMs)
-    return row.value
-  }
+function find(task: TaskContext, table: Node, key: unknown, aheadMs: number): unknown {
+  if (!isGlobal(table)) return task.rowOf(table, key, aheadMs).value
   const store = table.store!
   const kept = task.global(store).get(textOf(store.key.encode(key)))
   try {

@@ -84,16 +84,18 @@ export function distinct(input: Edge, store: Store, { by, untilMs, graceMs }: Di
         if (value === null) return task.drop(node, 'null_value')
         const info = { timestampMs, headers: task.headers() }
         const identity = by === undefined ? '' : textOfIdentity(by(value, key, info), store.name)
-        const dueMs = untilMs?.(timestampMs) ?? NEVER
+        const nowMs = untilMs === undefined ? -1 : task.eventMs()
+        // An old record hides its duplicates for as long as a punctual one does.
+        const fromMs = graceMs === undefined ? Math.max(timestampMs, nowMs) : timestampMs
+        const dueMs = untilMs?.(fromMs) ?? NEVER
         const scope = (graceMs === undefined ? '' : dueText(dueMs)) + identity
         const id = indexPrefix(seen.cells.textOf(key)) + scope
-        const nowMs = untilMs === undefined ? -1 : task.eventMs()
         if ((seen.get(id) ?? -Infinity) > nowMs) {
           // An outlier hides only the records that are near it.
           const seenMs = seen.cells.at(id, undefined, false).timestampMs
           if (seenMs <= dueMs || !task.isOutlier(seenMs)) return
         }
-        if (dueMs > nowMs) seen.set(id, dueMs, timestampMs)
+        if (dueMs > nowMs) seen.set(id, dueMs, fromMs)
         forward?.(key, value, timestampMs)
       }
     },

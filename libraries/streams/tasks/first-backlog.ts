@@ -1,0 +1,96 @@
+/**
+ * Stops a first start at a record that looks up a key whose rows are all newer than itself. The
+ * table may be an export that applies to earlier times too, or the key may really have had no row.
+ * Both give the same input, so the program must declare which it is.
+ */
+import { UserError } from '../../../base/errors.ts'
+import { memoized, reachable, tablesOf } from '../graph/dataflow.ts'
+import type { Definition } from '../graph/definition.ts'
+import type { LoadedStore, Node, Row } from '../graph/graph.ts'
+import type { Position } from '../partition.ts'
+import type { CommittedStore, StoreSource } from '../state/committed-store.ts'
+import { keyTextOf } from '../stores/store-cache.ts'
+import { JUMP_MS } from '../time/partition-clock.ts'
+import type { EventMs } from '../time/stamp.ts'
+import { durationText } from './warnings.ts'
+
+const NO_VALUE = Buffer.alloc(0)
+
+/** Returns the tables that a table's rows come from, if they leave their earlier rows open. */
+function undeclaredBefore(table: Node): Node[] {
+  const upstream = reachable([table], ({ inputs }) => inputs.map(({ node }) => node))
+  return [...upstream].filter(({ source, store }) => {
+    return store !== undefined && source && (source.time ?? source.isBackdated) === undefined
+  })
+}
+
+/** Whether a table needs `LoadedStore.lastKeys` when it is opened at a position. */
+export function needsLastKeys({ parts }: Definition, table: Node, position: Position): boolean {
+  if ((position.timeMs ?? -1) !== -1 && position.isFirstBacklog !== true) return false
+  const lookups = parts.flatMap(({ nodes }) => nodes).filter(({ kind }) => /lookup$/i.test(kind))
+  return lookups.flatMap(tablesOf).flatMap(undeclaredBefore).includes(table)
+}
+
+/** Describes a store that has the keys and timestamps of a table's topic. */
+export function lastKeysSourceOf({ name, changelog, rewrite }: StoreSource): StoreSource {
+  return {
+    name: `${name}+last`,
+    changelog,
+    isRebuilt: true,
+    rewrite: async (record) => ({
+      ...(rewrite ? await rewrite(record) : record),
+      value: record.value && NO_VALUE,
+    }),
+  }
+}
+
+export class FirstBacklog {
+  readonly #lastKeys = new Map<Node, CommittedStore>()
+  readonly #sourcesOf = memoized(undeclaredBefore)
+  readonly #rowOf: (table: Node, key: unknown) => Row
+
+  constructor(
+    stores: readonly Node[],
+    loaded: ReadonlyMap<string, LoadedStore>,
+    rowOf: (table: Node, key: unknown) => Row,
+  ) {
+    this.#rowOf = rowOf
+    for (const table of stores) {
+      const { lastKeys } = loaded.get(table.store!.name)!
+      if (lastKeys !== undefined) this.#lastKeys.set(table, lastKeys)
+    }
+  }
+
+  has(table: Node): boolean {
+    return this.#lastKeys.has(table)
+  }
+
+  /** Called when the lookups have passed the rows that a table had at the start. */
+  end(table: Node): void {
+    void this.#lastKeys.get(table)?.close()
+    this.#lastKeys.delete(table)
+  }
+
+  /** Throws UserError if a lookup has found no row only because the key's rows are newer. */
+  checkMiss(lookedUp: Node, key: unknown, timestampMs: EventMs): void {
+    if (this.#lastKeys.size === 0) return
+    const isNewer = (row?: { timestampMs: number }) =>
+      row !== undefined && row.timestampMs > timestampMs + JUMP_MS
+    for (const table of this.#sourcesOf(lookedUp)) {
+      const { name, key: codec } = table.store!
+      const last = this.#lastKeys.get(table)?.get(keyTextOf(codec, key))
+      if (!isNewer(last)) continue
+      const row = this.#rowOf(table, key)
+      if (row.value !== undefined && !isNewer(row)) continue
+      throw new UserError(
+        `a record looks up a key of table ${name} whose row is ` +
+          `${durationText(last!.timestampMs - timestampMs)} newer than the record. If a key's ` +
+          'oldest row also applies to earlier times, as in an export or a compacted topic, give ' +
+          'the table the option { backdate: true }. If the key had no row before, give it ' +
+          '{ backdate: false }',
+        1,
+        { code: 'conflict' },
+      )
+    }
+  }
+}
