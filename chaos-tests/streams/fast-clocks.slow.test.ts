@@ -79,7 +79,7 @@ describe('a producer that retries for two minutes', () => {
 describe('records from fast clocks', () => {
   for (const count of [33, 50]) {
     for (const hasKeyBy of [false, true]) {
-      it(`look up the present row in a run of ${count}, ${hasKeyBy ? 'after keyBy' : 'in their task'}`, () =>
+      it(`find their rows in a run of ${count} ${hasKeyBy ? 'after keyBy' : 'in their task'}`, () =>
         Site.play('lookup', async (site) => {
           for (const name of ['rows', 'orders', 'out']) await site.create(name, 1)
           const records = recordsOf(site, count, 120_000, 1000)

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
 import { until } from '../../base/testing/until.ts'
+import { partitionForKey } from '../../libraries/client/partitioner.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { app, json, sliding, string, type Topic, topic } from '../../libraries/streams/app.ts'
 import { startCluster } from '../../testing/cluster.ts'
@@ -130,10 +131,10 @@ describe('joins, grouped tables and sliding windows on a cluster', () => {
         ['orders', { id: 'end', user: 'end' }],
         ['payments', 'none'],
       ] as const) {
-        const record = { key: Buffer.from('end'), value: Buffer.from(JSON.stringify(value)) }
+        const keys = Array.from({ length: 30 }, (_, at) => Buffer.from(`end-${at}`))
         const ends = [0, 1, 2].map((partition) => ({
-          ...record,
-          partition,
+          key: keys.find((key) => partitionForKey(key, 3) === partition)!,
+          value: Buffer.from(JSON.stringify(value)),
           timestampMs: timeOf(2 * COUNT),
         }))
         await new Producer(client.cluster).send(name, ends)

@@ -172,7 +172,8 @@ describe('a release with a changed key function', () => {
   const release = (negative: string, name = 'n') =>
     app('shop', (t) => {
       const groupOf = (value: number) => (value < 0 ? negative : 'all')
-      return { n: t.table('rows', orders).groupBy(`${name}-groups`, groupOf, string).count(name) }
+      const rows = t.table('rows', orders, { partitioner: 'any' })
+      return { n: rows.groupBy(`${name}-groups`, groupOf, string).count(name) }
     })
   const countsOf = (site: Site, name: string, { made }: ReturnType<typeof release>) => {
     const run = site.running.get(name)!

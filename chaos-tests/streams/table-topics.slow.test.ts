@@ -1,7 +1,10 @@
 /** Tests what an application requires of the topics of its tables, and inherits from them. */
 import assert from 'node:assert/strict'
+import { AUTHORIZER } from '../../kafka/config/security.ts'
 import { readConfigs, writeConfigs } from '../../libraries/client/admin/setup.ts'
+import { connect } from '../../libraries/client/client.ts'
 import { app, json, string, topic } from '../../libraries/streams/app.ts'
+import { startCluster } from '../../testing/cluster.ts'
 import { Site } from './backlog/site.ts'
 
 const numbers = (name: string) => topic(name, { key: string, value: json<number>() })
@@ -74,4 +77,27 @@ describe('the deadline for erased keys', () => {
         }
       }))
   }
+
+  it('stops an application that may not pass it on, until it has the ACL', async () => {
+    const settings = {
+      'authorizer.class.name': AUTHORIZER,
+      'allow.everyone.if.no.acl.found': 'true',
+    }
+    await using nodes = await startCluster({ nodes: 1, settings })
+    const options = { brokers: nodes.bootstrap, log: () => {} }
+    await using client = await connect(options)
+    const name = 'shop-n-changelog'
+    const create = (one: string, configs: Record<string, string>) =>
+      client.admin.createTopics([one], { partitions: 1, configs })
+    await create('people', { ...COMPACT, [LAG]: '20000' })
+    await create(name, COMPACT)
+    const allow = (operation: 'read' | 'write' | 'describeConfigs' | 'alterConfigs') =>
+      client.admin.createAcls([{ principal: 'User:ANONYMOUS', operation, resource: 'topic', name }])
+    for (const operation of ['read', 'write', 'describeConfigs'] as const) await allow(operation)
+    const counter = app('shop', (t) => t.stream(numbers('people')).count('n'))
+    await assert.rejects(counter.start(options), /alter shop-n-changelog .*lag.ms=20000/)
+    await allow('alterConfigs')
+    await using running = await counter.start(options)
+    assert.equal(running.health().status, 'running')
+  })
 })

@@ -61,7 +61,7 @@ export async function enforceDeadlines(cluster: Cluster, app: Definition): Promi
     throw new UserError(
       `the internal topic ${topic} would keep erased keys for longer than the ${LAG} of ` +
         `${source}, and the application cannot change that. ` +
-        `Run: ${commandOf('npx odradek topic alter', [topic], flags)}`,
+        `Grant it AlterConfigs, or run: ${commandOf('npx odradek topic alter', [topic], flags)}`,
       1,
       { code: 'conflict' },
     )

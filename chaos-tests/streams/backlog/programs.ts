@@ -287,7 +287,7 @@ export class Program {
     const time = ({ atMs }: Event) => atMs
     const read = (from: typeof events) => {
       // Live partitions are minutes apart in event time, so the others must wait for each of them.
-      const quiet = this.isLive ? ({ quiet: '10s', strict: true } as const) : {}
+      const quiet = { quiet: '10s', ...(this.isLive && { strict: true }) } as const
       const options = { maxAhead: '1d', ...quiet, ...(this.isTimeInValue && { time }) } as const
       return t.stream(from, options).filter(({ atMs }) => atMs <= LAST_MS)
     }

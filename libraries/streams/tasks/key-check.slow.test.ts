@@ -1,4 +1,4 @@
-/** Tests that misplaced keys stop an application, unless it declares 'any' or a dead-letter topic. */
+/** Tests that misplaced keys fail, unless the program declares 'any'. */
 import assert from 'node:assert/strict'
 import { crc32, PARTITIONERS, partitionForKey } from '../../client/partitioner.ts'
 import {
@@ -117,7 +117,7 @@ describe('misplaced keys', () => {
     app('shop', (t) => t.stream(first, options).count('n').updates(every).to(out))
   const start = (options: StreamOptions) => driver(counting(options), { partitions: PARTITIONS })
 
-  it("stop despite a dead-letter topic, and keep one state for each tenant with 'any'", async () => {
+  it("stop despite deadLetter, and keep one state for each tenant with 'any'", async () => {
     const d = start({ deadLetter: 'dead' })
     const writeTenants = async () => {
       for (let at = 0; at < 3; at++) await write(d, 'first', (id) => [textOf(id), at], 1)
