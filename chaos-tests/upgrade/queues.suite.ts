@@ -23,6 +23,7 @@ const properties = {
   'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
   'allow.everyone.if.no.acl.found': 'true',
   'super.users': 'User:admin',
+  'http.login': 'false',
   'log.retention.check.interval.ms': '200',
 }
 const texts = (name: string) => topic(name, { value: string })

@@ -65,8 +65,10 @@ describe('cli/commands/queue', () => {
 
   it('replays an expired job without ACLs, but none that never existed', async () => {
     await addFailed('mails', JOBS, { expired: 1, forged: 1 })
-    await run('queue replay mails')
+    await assert.rejects(run('queue replay mails'), { code: 1, stderr: /queue discard/ })
     assert.deepEqual(await listed(nodes), ['forged'])
+    await run('queue discard mails')
+    await run('queue replay mails')
   })
 
   it('replays to a queue that another group reads only with --all-groups', async () => {
@@ -84,7 +86,8 @@ describe('cli/commands/queue', () => {
     }
     await using guarded = await startCluster({ nodes: 1, settings })
     await addFailed('mails', JOBS, { bootstrap: guarded.bootstrap, expired: 1, forged: 1 })
-    assert.match((await run('queue replay mails', guarded)).stderr, /--allow-unverified/)
+    const rejection = { code: 1, stderr: /--allow-unverified/ }
+    await assert.rejects(run('queue replay mails', guarded), rejection)
     assert.deepEqual(await listed(guarded), ['expired', 'forged'])
     await run('queue replay mails --allow-unverified', guarded)
     assert.deepEqual(await listed(guarded), [])

@@ -198,7 +198,7 @@ async function dead(
 async function replay(cluster: Cluster, queue: string, options: QueueOptions): Promise<void> {
   const limit = options.limit === undefined ? undefined : wholeNumber(options.limit, '--limit')
   const letters = await requireDeadLetters(cluster, queue, options)
-  let held = 0
+  let [held, skipped] = [0, 0]
   const count = await letters.replay({
     limit,
     allowsUnverified: options.allowUnverified === true,
@@ -206,6 +206,7 @@ async function replay(cluster: Cluster, queue: string, options: QueueOptions): P
     howToAllow: 'pass --all-groups',
     onDoubt({ kind, job, doubt }, { origin }) {
       if (kind === 'held') held++
+      if (job === undefined && kind !== 'duplicate') skipped++
       const action = job === undefined ? 'skipping' : 'warning: replaying unverified'
       printStatus(
         `${action} job ${queue}-${origin.partition}@${origin.offset}: its dead letter ${doubt}`,
@@ -215,11 +216,13 @@ async function replay(cluster: Cluster, queue: string, options: QueueOptions): P
   printStatus(
     `replayed ${count} dead letter${count === 1 ? '' : 's'} from ${letters.topic} to ${queue}`,
   )
-  if (held === 0) return
-  printStatus(
-    `${held} cannot be verified; check them with ` +
-      `\`${commandOf('odradek queue dead', [queue])}\`, and if you ` +
-      'trust them, replay them with --allow-unverified',
+  if (skipped === 0) return
+  const trusted = held === 0 ? '' : 'replay those that you trust with --allow-unverified, and '
+  throw new UserError(
+    `${skipped} failed job${skipped === 1 ? ' was' : 's were'} not replayed; check the list with ` +
+      `\`${commandOf('odradek queue dead', [queue])}\`, ${trusted}` +
+      'remove the rest with `odradek queue discard`',
+    EXIT.failure,
   )
 }
 

@@ -21,6 +21,8 @@ interface Waiter {
 
 /** The declaration is repeated in the background, because the topic's settings can change. */
 const REPEAT_MS = 60_000
+/** A timer can fire slightly before its time. */
+const SLACK_MS = 10
 
 export class Declaration {
   readonly #deps: DeclarationDeps
@@ -32,7 +34,7 @@ export class Declaration {
     this.#deps = deps
   }
 
-  /** Starts a call that adds jobs once the topic is declared, or fails by the monotonic deadline. */
+  /** Starts a call that adds jobs once the topic is declared, or fails by the deadline. */
   require<R>(deadlineMs: number, call: (hasWaited: boolean) => Promise<R>): Promise<R> {
     if (this.#repeatAtMs === undefined) {
       return this.#wait(deadlineMs, (failure) => (failure ? Promise.reject(failure) : call(true)))
@@ -58,7 +60,7 @@ export class Declaration {
     const { clock, declare } = this.#deps
     const { deadlineMs } = this.#waiters[0]!
     const failure = await declare(deadlineMs).catch((error: unknown) => error)
-    const nowMs = clock.monotonicMs()
+    const nowMs = clock.monotonicMs() + SLACK_MS
     if (failure === undefined) this.#repeatAtMs = nowMs + REPEAT_MS
     // In an outage, each call waits until its own deadline.
     const isOutage = failure !== undefined && nowMs >= deadlineMs

@@ -450,6 +450,10 @@ export async function prepareDeadLetters(
   const resource = { topic: name }
   try {
     const found = await readConfigs(cluster, resource)
+    if (found.get('cleanup.policy')?.value?.includes('compact')) {
+      const text = `compaction would delete failed jobs in ${name}; set its cleanup.policy=delete`
+      throw new UserError(text, 1, { code: 'conflict' })
+    }
     if (found.get(TAKES_DEAD_LETTERS)?.value !== 'true')
       await writeConfigs(cluster, resource, optIn)
   } catch (error) {

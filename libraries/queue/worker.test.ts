@@ -1,6 +1,5 @@
 /** Tests the rules of docs/build/queue.md that the worker itself enforces, on virtual time. */
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
 import {
   GROUP_AUTHORIZATION_FAILED,
   INVALID_RECORD_STATE,
@@ -22,6 +21,8 @@ let events: string[]
 const run = (ms: number) => broker.sim.runFor(ms)
 const complete = <T>(promise: Promise<T>) => broker.sim.complete(promise, 60_000)
 const never = () => new Promise(() => {})
+const untilAborted = (_: number, { signal }: JobContext) =>
+  new Promise((resolve) => signal.addEventListener('abort', resolve))
 const fail = () => Promise.reject(new Error('failed'))
 
 /** Adds a job for each delivery count. A job is its own offset. */
@@ -151,7 +152,7 @@ function slotTests(): void {
   it("aborts and fails an attempt at the timeout, which may be the job's own", async () => {
     broker.add('0', 1, { timeout: '100ms' })
     add(1)
-    await work({ timeout: '1s' }, (_, { signal }) => once(signal, 'abort'))
+    await work({ timeout: '1s' }, untilAborted)
     assert.deepEqual(
       calls.map(({ signal }) => signal.reason?.name),
       ['TimeoutError', undefined],

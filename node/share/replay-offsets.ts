@@ -1,4 +1,4 @@
-/** Reads which dead letters have been replayed or discarded, from the replay group's coordinator. */
+/** Reads which dead letters have been replayed or discarded, from their group's coordinator. */
 import { ANONYMOUS } from '../../base/security/acls.ts'
 import { partitionOf } from '../../base/wire/coordinator-partition.ts'
 import { GROUP_ID_NOT_FOUND, NONE } from '../../base/wire/errors.ts'

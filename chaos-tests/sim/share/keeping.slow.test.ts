@@ -109,7 +109,7 @@ function jobTests(): void {
     const q = await SimQueue.open(all)
     await all.ask(q.add('job'))
     await configure(all, { 'queue.enable': 'false', 'queue.retention.hold.bytes': '0' }, 'jobs')
-    await runFor(all, 60_000)
+    await runFor(all, 61_000)
     await all.ask(q.add('notices'))
     await runFor(all, 100)
     await assert.rejects(all.ask(q.add('job')), NOT_A_QUEUE)
@@ -216,6 +216,14 @@ function letterTests(): void {
     }
     scenario(`keeps them until they are replayed or discarded, seed ${seed}`, play, { nodes: 3 })
   }
+
+  scenario('rejects a compacted dead-letter topic', async (all) => {
+    const q = await SimQueue.open(all)
+    await all.ask(createTopic(q.client, 'dlq.jobs', 1, { 'cleanup.policy': 'compact' }))
+    await assert.rejects(q.work({}, fail), /cleanup\.policy=delete/)
+    await configure(all, { 'cleanup.policy': 'delete' }, 'dlq.jobs')
+    await q.work({}, fail)
+  })
 
   scenario('frees the dead letters of a deleted queue', async (all) => {
     const q = await SimQueue.open(all)
