@@ -269,7 +269,7 @@ describe('the state and the offsets of a stream application', () => {
     it(`are not reset if the program writes its input with ${isDeclared ? 'to' : 'send'}`, () =>
       play('loop', 1, async (stage) => {
         const looping = app('meter', (t) => {
-          const read = t.stream(usage)
+          const read = t.stream(usage, { strict: false })
           read.count('counts')
           if (isDeclared)
             read
