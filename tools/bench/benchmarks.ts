@@ -18,11 +18,13 @@ import type { Benchmark } from './harness/benchmark.ts'
 import { HEADLINE_BENCHMARKS } from './headlines.ts'
 import { controlBenchmark } from './service/control.ts'
 import { steadyServiceBenchmark } from './service/steady-service.ts'
+import { wideBenchmark } from './wide/wide.ts'
 
 /** Benchmarks that create and delete thousands of files come last, because they slow ext4 down. */
 export const BENCHMARKS: readonly Benchmark[] = [
   { name: 'start', runs: 3, run: startBenchmark },
   { name: 'idle', run: idleBenchmark },
+  { name: 'wide', run: wideBenchmark },
   ...REQUEST_BENCHMARKS,
   ...PERF_TOOLS_BENCHMARKS,
   ...DELIVERY_BENCHMARKS,

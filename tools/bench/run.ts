@@ -26,6 +26,7 @@ import { fillPageCache, flushPageCache } from './harness/page-cache.ts'
 import { repeat } from './harness/repeat.ts'
 import { HEADLINE_NODE, HEADLINE_RUNS, HEADLINE_SECONDS, headlineTable } from './headlines.ts'
 import { latencyPlot } from './latency-plot.ts'
+import { GROUPS } from './wide/wide.ts'
 
 const HELP = `Usage: npm run bench -- [NAME or prefix...] [flags]
 
@@ -45,6 +46,7 @@ const HELP = `Usage: npm run bench -- [NAME or prefix...] [flags]
                    finished. Odradek is warmed up for as long, but at most for 40 seconds.
   --fresh-memory   Do not fill the page cache first. Untouched memory can double the CPU
                    usage of the first server.
+  --group NAME     Run only this group of rows of the benchmark wide, such as codecs
   --short          Run each benchmark for a moment, only to check that it works
   --output FILE    Write the JSON results to FILE (default: a file in the temporary directory)
 
@@ -66,6 +68,7 @@ function parseFlags() {
       heap: whole(16),
       concurrency: whole(1),
       warm: POSITIVE,
+      group: oneOf(Object.keys(GROUPS)),
     },
     {
       allowPositionals: true,
@@ -83,6 +86,7 @@ function parseFlags() {
         concurrency: { type: 'string' },
         warm: { type: 'string' },
         'fresh-memory': { type: 'boolean' },
+        group: { type: 'string' },
         short: { type: 'boolean' },
         output: { type: 'string' },
         help: { type: 'boolean' },
@@ -117,6 +121,7 @@ function parseFlags() {
       heapMb: numberOf(values.heap),
       concurrency: numberOf(values.concurrency),
     },
+    group: values.group,
     build: values.build,
     node: Number(values.node ?? (hasHeadlines ? HEADLINE_NODE : ownNode)),
     output: values.output,
@@ -197,8 +202,8 @@ async function main(): Promise<void> {
       return clusters.get(peer)!
     }
     const target = { options, sharedCluster }
-    const { seconds, warmSeconds, warmUpSeconds, isShort, faults, churn } = flags
-    contexts.push({ target, seconds, warmSeconds, warmUpSeconds, isShort, faults, churn })
+    const { seconds, warmSeconds, warmUpSeconds, isShort, faults, churn, group } = flags
+    contexts.push({ target, seconds, warmSeconds, warmUpSeconds, isShort, faults, churn, group })
   }
   print(`${cpus().length} cores, ${cpus()[0]?.model ?? ''}, Node ${flags.node}`)
   const filled = flags.fillsPageCache ? fillPageCache() : undefined

@@ -20,6 +20,8 @@ export interface BenchmarkContext {
   faults?: number | undefined
   /** Overrides the sizes of the churn benchmarks. */
   churn?: Partial<Record<'scale' | 'heapMb' | 'concurrency', number | undefined>>
+  /** The only group of rows that the benchmark `wide` runs. */
+  group?: string | undefined
 }
 
 /** Named measurements of one run. The names are keys in the JSON output. */

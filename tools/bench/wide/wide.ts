@@ -1,0 +1,22 @@
+/** Times each feature beside its peer, and lists the worst ratio first. */
+import { type BenchmarkContext, labeled, type Results } from '../harness/benchmark.ts'
+import { codecRows } from './codecs.ts'
+import { type Rows, type Timing, timeRow } from './rows.ts'
+
+/** Each group of rows has a file in this folder. */
+export const GROUPS: Readonly<Record<string, Rows>> = {
+  codecs: codecRows,
+}
+const ROUNDS = 9
+
+export async function wideBenchmark(context: BenchmarkContext): Promise<Results> {
+  const timings: [string, Timing][] = []
+  for (const [group, rowsOf] of Object.entries(GROUPS)) {
+    if (group !== (context.group ?? group)) continue
+    for await (const row of rowsOf(context)) {
+      timings.push([row.name, await timeRow(row, context.isShort ? 1 : (row.rounds ?? ROUNDS))])
+    }
+  }
+  timings.sort(([, a], [, b]) => a.ratio - b.ratio)
+  return Object.assign({}, ...timings.map(([name, timing]) => labeled(name, timing)))
+}
