@@ -9,11 +9,17 @@ export function bytesText(bytes: number): string {
   return `${value.toFixed(power > 0 && value < 10 ? 1 : 0)} ${BYTE_UNITS[power]}`
 }
 
+/** Returns one or two units, such as `250 ms`, `1 min 30 s` or `7 d`. */
 export function durationText(ms: number): string {
-  if (ms < 1000) return `${Math.round(ms)} ms`
-  if (ms < 120_000) return `${Math.round(ms / 1000)} s`
-  if (ms >= 172_800_000) return `${Math.floor(ms / 86_400_000)} days`
-  return ms < 7_200_000 ? `${Math.round(ms / 60_000)} min` : `${(ms / 3_600_000).toFixed(1)} h`
+  if (ms < 999.5) return `${ms < 10 ? Math.round(ms * 10) / 10 : Math.round(ms)} ms`
+  const seconds = Math.round(ms / 1000)
+  if (seconds < 60) return `${seconds} s`
+  const two = (total: number, per: number, large: string, small: string) =>
+    `${Math.floor(total / per)} ${large}${total % per === 0 ? '' : ` ${total % per} ${small}`}`
+  if (seconds < 600) return two(seconds, 60, 'min', 's')
+  const minutes = Math.round(seconds / 60)
+  if (minutes < 60) return `${minutes} min`
+  return minutes < 1440 ? two(minutes, 60, 'h', 'min') : two(Math.round(minutes / 60), 24, 'd', 'h')
 }
 
 /**

@@ -1,4 +1,5 @@
 /** Formats numbers, sizes, durations and times. An unknown value is shown as a dash, never as 0. */
+import { durationText } from '../../base/units.ts'
 import { escapeOf, splitInvisible } from '../api/display.ts'
 
 export const UNKNOWN = '–'
@@ -43,16 +44,7 @@ export function byteRate(value: Maybe<number>): string {
 }
 
 export function duration(ms: Maybe<number>): string {
-  if (ms === null || ms === undefined) return UNKNOWN
-  if (ms < 999.5) return `${ms < 10 ? Math.round(ms * 10) / 10 : Math.round(ms)} ms`
-  const seconds = Math.round(ms / 1000)
-  if (seconds < 60) return `${seconds} s`
-  const two = (total: number, per: number, large: string, small: string) =>
-    `${Math.floor(total / per)} ${large}${total % per === 0 ? '' : ` ${total % per} ${small}`}`
-  if (seconds < 600) return two(seconds, 60, 'min', 's')
-  const minutes = Math.round(seconds / 60)
-  if (minutes < 60) return `${minutes} min`
-  return minutes < 1440 ? two(minutes, 60, 'h', 'min') : two(Math.round(minutes / 60), 24, 'd', 'h')
+  return ms === null || ms === undefined ? UNKNOWN : durationText(ms)
 }
 
 export function lagCount(group: { lag: string | null; lagAtLeast?: string | undefined }): string {

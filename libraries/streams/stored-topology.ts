@@ -131,9 +131,9 @@ export class StoredTopology {
       const later = await committedPositions(cluster, app)
       if (later.some(isTrusted)) return later
       throw conflict(
-        `${app.name} has state in ${store!.changelog}, but its offsets are missing or were moved, ` +
-          'so it may count records twice. If you know where it stopped, set the offsets with ' +
-          `\`npx odradek group reset\`. ${reprocessAdvice(app.name)}`,
+        `${app.name} has state in ${store!.changelog}, but its offsets are missing or were ` +
+          'moved, so it may count records twice. If you know where it stopped, set the offsets ' +
+          `with \`npx odradek group reset\`. ${reprocessAdvice(app.name)}`,
       )
     }
     return positions

@@ -118,7 +118,7 @@ describe('operators', () => {
     const future = driver(sums, { partitions: 1 })
     await assert.rejects(
       future.send(numbers, 'n', 1, { timestampMs: 40_000_000 }),
-      /11 h ahead.* Check the clocks .*numbers-dead/,
+      /11 h 7 min ahead.* Check the clocks .*numbers-dead/,
     )
   })
 

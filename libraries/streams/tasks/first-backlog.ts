@@ -4,6 +4,7 @@
  * Both give the same input, so the program must declare which it is.
  */
 import { UserError } from '../../../base/errors.ts'
+import { durationText } from '../../../base/units.ts'
 import { memoized, reachable, tablesOf } from '../graph/dataflow.ts'
 import type { Definition } from '../graph/definition.ts'
 import type { LoadedStore, Node, Row } from '../graph/graph.ts'
@@ -12,7 +13,6 @@ import type { CommittedStore, StoreSource } from '../state/committed-store.ts'
 import { keyTextOf } from '../stores/store-cache.ts'
 import { JUMP_MS } from '../time/partition-clock.ts'
 import type { EventMs } from '../time/stamp.ts'
-import { durationText } from './warnings.ts'
 
 const NO_VALUE = Buffer.alloc(0)
 

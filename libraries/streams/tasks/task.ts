@@ -6,6 +6,7 @@
 import { assert } from '../../../base/assert.ts'
 import { bytesOf } from '../../../base/byte-text.ts'
 import { messageOf, UserError } from '../../../base/errors.ts'
+import { durationText } from '../../../base/units.ts'
 import type { Activity } from '../../client/keep-alive/activity.ts'
 import type { NotReadyError } from '../../client/topics/codec.ts'
 import { CallQueue } from '../flow/calls/call-queue.ts'
@@ -33,7 +34,6 @@ import { NO_HEADERS } from './results.ts'
 import { Steps, type StepsDeps, type StepsOwner } from './steps.ts'
 import { Operators, type OperatorsDeps } from './task-operators.ts'
 import { TaskTime, type TimeDeps, type TopicReport } from './task-time.ts'
-import { durationText } from './warnings.ts'
 
 /** The span of event time that the running calls of a task with timers can cover. */
 const CALLS_SPAN_MS = 3_600_000

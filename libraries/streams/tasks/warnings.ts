@@ -1,4 +1,5 @@
 /** Logs warnings about single records, of which a topic can have any number. */
+import { durationText } from '../../../base/units.ts'
 import type { Log } from '../../client/observe/log.ts'
 import type { TopicPartition } from '../partition.ts'
 
@@ -26,15 +27,4 @@ export class Warnings {
       { event: 'streams.time_outlier', topic, partition, offset, aheadMs },
     )
   }
-}
-
-const UNITS = [
-  ['days', 86_400_000],
-  ['h', 3_600_000],
-  ['min', 60_000],
-] as const
-
-export function durationText(durationMs: number): string {
-  const [name, unitMs] = UNITS.find(([, ms]) => durationMs >= 2 * ms) ?? ['s', 1000]
-  return `${Math.round(durationMs / unitMs)} ${name}`
 }

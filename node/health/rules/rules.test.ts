@@ -139,7 +139,7 @@ describe('node/health/rules', () => {
     const growing = (minute: number) => 10 + minute
 
     it('forecasts when the disk is full, and names the topic', () => {
-      assert.deepEqual(examine(30, growing), [['/data', '60 min', '60 GB per hour']])
+      assert.deepEqual(examine(30, growing), [['/data', '1 h', '60 GB per hour']])
       assert.equal(examine(30, growing, { retentionMs: 24 * HOUR_MS }).length, 1)
     })
 
