@@ -43,7 +43,7 @@ export const counter = (name: string, input: string) =>
 
 /** These need the files or the processes of a node, which no ACL protects. */
 const LOCAL =
-  /^(dev|start|service|kubernetes|certs|chaos|cluster recover|topic append|node drain)\b/
+  /^(dev|start|service|kubernetes|certs|chaos|cluster (init|recover)|topic append|node drain)\b/
 
 function leavesOf(command: Command, path: readonly string[] = []): [string, Command][] {
   if (command.commands.length === 0) return [[path.join(' '), command]]
