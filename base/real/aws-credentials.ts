@@ -13,7 +13,7 @@ interface AwsCredentials {
   readonly accessKeyId: string
   readonly secretAccessKey: string
   /** Set for temporary credentials. */
-  readonly sessionToken: string | undefined
+  readonly sessionToken?: string
 }
 
 /** Whatever renews temporary credentials replaces the file well before they expire. */
@@ -149,5 +149,5 @@ function checked(source: string, id?: string, secret?: string, token?: string): 
     const message = `The S3 credentials from ${source} contain white space or control characters`
     throw new ObjectStoreError('rejected', message)
   }
-  return { accessKeyId, secretAccessKey, sessionToken: sessionToken || undefined }
+  return { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) }
 }

@@ -66,9 +66,12 @@ describe('base/real/s3-store', () => {
     await store.list('a=b+c/', "d e/+='")
     for (const { method, url: path, headers: received } of requests.slice(-3)) {
       const { authorization, ...headers } = received
-      const request = { service: 's3', region: 'eu-west-1', method, path, headers }
+      const request = { service: 's3', region: 'eu-west-1', method: method!, path: path!, headers }
       const keys = { accessKeyId: 'SETTING', secretAccessKey: 'hush' }
-      const signed = aws4.sign({ ...request, extraHeadersToInclude: { range: true } }, keys)
+      const signed = aws4.sign(
+        Object.assign(request, { extraHeadersToInclude: { range: true } }),
+        keys,
+      )
       assert.equal(authorization, signed.headers!['Authorization'])
     }
     assert.match(requests.at(-1)!.url!, /=d%20e%2F%2B%3D%27/)

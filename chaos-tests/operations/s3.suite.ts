@@ -106,6 +106,24 @@ describe('chaos-tests/operations: S3', function () {
     Object.assign(proxy, { delayMs: 0, failEvery: 0 })
   })
 
+  it('takes and verifies a backup while the store throttles requests', async () => {
+    await write()
+    let count = 0
+    proxy.throttles = () => count++ % 5 < 2
+    await client.admin.createBackup()
+    let untilMs: number | undefined
+    proxy.throttles = (path) => {
+      if (!path.endsWith('.log')) return false
+      untilMs ??= performance.now() + 10_000
+      return performance.now() < untilMs
+    }
+    assert.equal((await client.admin.verifyBackup()).problemCount, 0)
+    assert.notEqual(untilMs, undefined)
+    assert.doesNotMatch(await health(), /tier-damaged/)
+    proxy.throttles = undefined
+    await expectTieredAndReadable()
+  })
+
   it('keeps accepting and holding records while the store is killed', async () => {
     // SeaweedFS acknowledges a put before its own metadata is durable.
     await sleep(3000)

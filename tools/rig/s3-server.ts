@@ -127,6 +127,8 @@ export class S3Proxy {
    * could make all retries of one request fail by chance, so none fails three times in a row.
    */
   failEvery = 0
+  /** A request gets status 503 if this returns true for its path. */
+  throttles: ((path: string) => boolean) | undefined
   #count = 0
   /** The number of consecutive failures of each request. */
   readonly #failures = new Map<string, number>()
@@ -168,6 +170,7 @@ export class S3Proxy {
   }
 
   #failureOf({ method, url, headers }: http.IncomingMessage): 'busy' | 'lost' | undefined {
+    if (this.throttles?.(url!)) return 'busy'
     if (this.failEvery === 0) return undefined
     const key = `${method} ${url} ${headers.range}`
     const failures = this.#failures.get(key) ?? 0
