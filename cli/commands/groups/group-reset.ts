@@ -44,7 +44,7 @@ export function addResetCommand(group: Command): void {
     )
     .option(
       '--topic <topic...>',
-      'TOPIC or TOPIC:PARTITION to reset (default: all with a committed offset)',
+      'TOPIC or TOPIC:PARTITION to reset (default: all topics of the group)',
     )
     .option('--yes', 'Do not ask for confirmation')
     .action((name: string, options: ResetOptions) =>

@@ -113,9 +113,10 @@ export function inPartitionOrder(a: Assigned, b: Assigned): number {
 }
 
 /**
- * Returns the new offsets, each within its partition's range. Without a `selection`, it covers the
- * partitions in `current`, where -1 means no offset, so the result may be empty. Changes nothing.
- * Throws UserError if the group is a stream application whose state does not allow the reset.
+ * Returns the new offsets, each within its partition's range. Without a `selection`, it covers all
+ * partitions of the topics in `current`, or for a shift those that have an offset. The result may
+ * be empty. Changes nothing. Throws UserError if the group is a stream application whose state does
+ * not allow the reset.
  */
 export async function planReset(
   requests: AdminRequests,
@@ -128,8 +129,10 @@ export async function planReset(
   const offsets = new Map(
     known.map(({ topic, partition, offset }) => [`${topic}/${partition}`, offset]),
   )
+  const isShift = typeof to === 'object' && 'shift' in to
+  const wanted = selection ?? (isShift ? undefined : byTopic(current).map(([topic]) => ({ topic })))
   const steps: ResetStep[] = []
-  for (const [topic, row] of byTopic(selection ? await selected(requests, selection) : current)) {
+  for (const [topic, row] of byTopic(wanted ? await selected(requests, wanted) : known)) {
     const partitions = [...new Set(row.map(({ partition }) => partition))]
     const ranges = await lookUpRanges(requests, topic, partitions)
     const timed =
@@ -144,8 +147,8 @@ export async function planReset(
         start,
         end,
       }
-      const wanted = wantedOffset(step, to, timed?.get(partition) ?? -1)
-      steps.push({ ...step, next: Math.min(Math.max(wanted, start), end) })
+      const offset = wantedOffset(step, to, timed?.get(partition) ?? -1)
+      steps.push({ ...step, next: Math.min(Math.max(offset, start), end) })
     }
   }
   return checkedMoves(requests, group, steps)
