@@ -3,12 +3,15 @@
  * metadata, such as offset resets, become events. For the others, only the author is noted.
  */
 import type { Clock } from '../../base/clock.ts'
-import { NONE } from '../../base/wire/errors.ts'
+import { CONCURRENT_TRANSACTIONS, NONE } from '../../base/wire/errors.ts'
+import { isReplayGroup } from '../../base/wire/queue/replay-groups.ts'
 import type { Infer, Struct } from '../../base/wire/schema.ts'
 import { offsetCommit } from '../../kafka/api/08-offset-commit.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
 import { deleteRecords } from '../../kafka/api/21-delete-records.ts'
+import { initProducerId } from '../../kafka/api/22-init-producer-id.ts'
+import { writeTxnMarkers } from '../../kafka/api/27-write-txn-markers.ts'
 import { createAcls } from '../../kafka/api/30-create-acls.ts'
 import { deleteAcls } from '../../kafka/api/31-delete-acls.ts'
 import { alterConfigs } from '../../kafka/api/33-alter-configs.ts'
@@ -27,15 +30,18 @@ import { deleteShareGroupOffsets } from '../../kafka/api/92-delete-share-group-o
 import type { Api, HandlerContext } from '../../kafka/api/define.ts'
 import { outcomeOf } from '../../kafka/gate.ts'
 import type { RequestObserver } from '../../kafka/server/api-dispatch.ts'
+import { coordinatedTransactions } from '../coordination/transaction-views.ts'
 import { DESCRIBE_CLUSTER } from '../health/findings/visibility.ts'
 import type { NodeView } from '../node-view.ts'
 import { AUTHOR_LABEL, type Authorship, authorOf } from './authors.ts'
 import {
   groupDeleted,
+  hangingAborted,
   type Move,
   offsetsDeleted,
   offsetsReset,
   recordsDeleted,
+  transactionAborted,
 } from './data-events.ts'
 import { condensed, type Occurrence } from './metadata-events.ts'
 
@@ -49,8 +55,10 @@ export interface AdminLog {
   addAuthorship(authorship: Authorship): void
 }
 
+type ObservedNode = Pick<NodeView, 'groups' | 'quorum' | 'transactions'>
+
 interface Deps {
-  readonly node: Pick<NodeView, 'groups' | 'quorum'>
+  readonly node: ObservedNode
   readonly clock: Clock
   readonly log: AdminLog
   readonly context: HandlerContext
@@ -61,10 +69,7 @@ type Watcher = (request: unknown, deps: Deps) => ReturnType<RequestObserver>
 function authored<Q extends Struct, S extends Struct>(
   api: Api<Q, S>,
   events: readonly string[],
-  namesIn?: (
-    request: Infer<Q>,
-    node: Pick<NodeView, 'groups' | 'quorum'>,
-  ) => readonly string[] | undefined,
+  namesIn?: (request: Infer<Q>, node: ObservedNode) => readonly string[] | undefined,
 ): [number, Watcher] {
   const watcher: Watcher = (request, { node, clock, log, context }) => {
     if ((request as { validateOnly?: boolean }).validateOnly === true) return undefined
@@ -102,7 +107,7 @@ const succeeded = <T extends Result>(results: readonly T[]): T[] =>
   results.filter(({ errorCode }) => errorCode === NONE)
 
 const nameOf = (
-  node: Pick<NodeView, 'groups' | 'quorum'>,
+  node: ObservedNode,
   topic: { readonly name: string | null; readonly topicId: string },
 ) => topic.name || (node.quorum.image.topicNames.get(topic.topicId) ?? '')
 
@@ -122,7 +127,7 @@ const keyOf = (topic: string, partition: number) => `${topic}/${partition}`
 function watchCommit(request: Infer<typeof offsetCommit.request>, { node, context }: Deps) {
   const { groupId, memberId, topics } = request
   if (memberId !== '') return undefined
-  const committed = node.groups.groupSnapshot(groupId)?.offsets ?? []
+  const { offsets: committed = [], protocolType = '' } = node.groups.groupSnapshot(groupId) ?? {}
   const before = new Map(committed.map((one) => [keyOf(one.topic, one.partition), one.offset]))
   const moves = topics.flatMap((asked) => {
     const topic = nameOf(node, asked)
@@ -130,12 +135,29 @@ function watchCommit(request: Infer<typeof offsetCommit.request>, { node, contex
       return { topic, partition, from: before.get(keyOf(topic, partition)), to }
     })
   })
+  // The commits of a replay group record which dead letters have been replayed.
+  const hasOffsetsOf = (name: string) =>
+    [...committed, ...moves].some(({ topic }) => topic === name)
+  const topicExists = (name: string) => node.quorum.image.topics.has(name)
+  if (isReplayGroup({ groupId, protocolType, hasOffsetsOf }, topicExists)) return undefined
   const isRewind = moves.some(({ from = -1, to }) => to < from)
   if (!isRewind && !ADMIN_CLIENT.test(context.clientId ?? '')) return undefined
   return (response: Infer<typeof offsetCommit.response>) => {
     const results = response.topics.map((one) => ({ ...one, topicName: nameOf(node, one) }))
     return offsetsReset(groupId, applied(moves, results))
   }
+}
+
+/** Kafka has no request for an abort either: an administrative client fences the producer. */
+function watchFencing({ transactionalId }: Infer<typeof initProducerId.request>, deps: Deps) {
+  const { node, context } = deps
+  if (transactionalId === null || !ADMIN_CLIENT.test(context.clientId ?? '')) return undefined
+  const isOpen = coordinatedTransactions(node.transactions, node.quorum.image).transactions.some(
+    (one) => one.transactionalId === transactionalId && one.state === 'Ongoing',
+  )
+  if (!isOpen) return undefined
+  return ({ errorCode }: Result) =>
+    [NONE, CONCURRENT_TRANSACTIONS].includes(errorCode) ? [transactionAborted(transactionalId)] : []
 }
 
 function applied(
@@ -173,6 +195,17 @@ const WATCHERS = new Map<number, Watcher>([
   authored(updateFeatures, ['feature.changed']),
   authored(unregisterBroker, ['node.unregistered']),
   described(offsetCommit, watchCommit),
+  described(initProducerId, watchFencing),
+  described(writeTxnMarkers, ({ markers }, { context }) => {
+    const isAbort = !markers.some(({ transactionResult }) => transactionResult)
+    if (!isAbort || !ADMIN_CLIENT.test(context.clientId ?? '')) return undefined
+    return (response) =>
+      response.markers.flatMap(({ producerId, topics }) =>
+        topics.flatMap(({ name, partitions }) =>
+          succeeded(partitions).map((one) => hangingAborted(producerId, name, one.partitionIndex)),
+        ),
+      )
+  }),
   described(alterShareGroupOffsets, ({ groupId, topics }) => ({ responses }) => {
     const moves = topics.flatMap(({ topicName: topic, partitions }) =>
       partitions.map((one) => ({ topic, partition: one.partitionIndex, to: one.startOffset })),
@@ -196,11 +229,7 @@ const WATCHERS = new Map<number, Watcher>([
   }),
 ])
 
-export function adminObserver(
-  node: Pick<NodeView, 'groups' | 'quorum'>,
-  clock: Clock,
-  log: AdminLog,
-): RequestObserver {
+export function adminObserver(node: ObservedNode, clock: Clock, log: AdminLog): RequestObserver {
   return (context, request) =>
     WATCHERS.get(context.apiKey)?.(request, { node, clock, log, context })
 }

@@ -1,4 +1,4 @@
-/** Describes the administrative changes of groups and records, which are not in the metadata. */
+/** Describes the administrative changes that leave no trace in the metadata. */
 
 import { groupBy } from '../../base/group-by.ts'
 import { counted, nameText } from '../../base/units.ts'
@@ -48,6 +48,22 @@ export const offsetsDeleted = (group: string, topic: string): Occurrence =>
 export function groupDeleted(group: string): Occurrence {
   const summary = `Group ${nameText(group)} was deleted`
   return { ...adminEvent('group.deleted', summary, describeGroup(group)), subject: { group } }
+}
+
+export function transactionAborted(transactionalId: string): Occurrence {
+  const summary = `The transaction of ${nameText(transactionalId)} was aborted`
+  const event = adminEvent('transaction.aborted', summary, [
+    'describe',
+    'transactionalId',
+    transactionalId,
+  ])
+  return { ...event, subject: { transactionalId } }
+}
+
+export function hangingAborted(producerId: number, topic: string, partition: number): Occurrence {
+  const summary = `The transaction of producer ${producerId} in ${topic}-${partition} was aborted`
+  const event = adminEvent('transaction.aborted', summary, describeTopic(topic))
+  return { ...event, subject: { topic, partition } }
 }
 
 export function recordsDeleted(
