@@ -515,6 +515,12 @@ describe('http/health/findings: partitions', function () {
     }
     assert.deepEqual(await write(0, 1), [])
     assert.deepEqual(await write(), [])
+    // One record says nothing about the nodes that did not receive it.
+    await run(producer.send('used', records(1, 0)))
+    for (let sample = 0; sample < 4; sample++) {
+      await world.runFor(10_000)
+      assert.deepEqual(await found(), [])
+    }
     assert.deepEqual(await write(0), ['leader-without-clients node-2'])
     // One of these groups has node 2 as its coordinator.
     for (const group of 'abcd') await join(group, 'unused', 0)

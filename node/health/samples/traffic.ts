@@ -24,7 +24,7 @@ const MEMBER_APIS = ['Heartbeat', 'ConsumerGroupHeartbeat', 'ShareGroupHeartbeat
 interface PeerTraffic {
   /** Whether the node has just served a producer or a consumer. */
   readonly hasClients: boolean
-  /** The topics that clients have recently written on the node, or that its groups consume. */
+  /** The topics that clients keep writing on the node, or that its groups consume. */
   readonly usedTopics: readonly string[]
   /** The node's partitions of the requested topics. */
   readonly inflows: readonly Inflow[]
@@ -116,7 +116,7 @@ export const isBusy = ({ rates }: Pick<Inflow, 'rates'>): boolean =>
 class InflowSamples {
   /** The topics with a partition that this node has led for at least `QUIET_MS`. */
   readonly ledTopics = new Set<string>()
-  /** The topics that were written within the last half minute. */
+  /** The topics that were written throughout `QUIET_MS`. A few records prove nothing. */
   readonly writtenTopics = new Set<string>()
   readonly busyTopics = new Set<string>()
   readonly #topics = new Map<string, Map<Flow, Series>>();
@@ -130,7 +130,7 @@ class InflowSamples {
       series.add(atMs, traffic.bytesIn)
       next.#topics.set(topic, (next.#topics.get(topic) ?? new Map()).set(replica, series))
       if (series.spanMs >= QUIET_MS) next.ledTopics.add(topic)
-      if (series.latest > series.at(atMs - MINUTE_MS / 2)) next.writtenTopics.add(topic)
+      if (isSteady(series)) next.writtenTopics.add(topic)
       if (series.increase > 0 && isBusy({ rates: ratesOf(series) })) next.busyTopics.add(topic)
     })
     return next
@@ -141,6 +141,12 @@ class InflowSamples {
       .filter(([{ isLeader }]) => isLeader)
       .map(([{ index }, series]) => ({ topic, partition: index, leader, rates: ratesOf(series) }))
   }
+}
+
+/** Whether each third of `QUIET_MS` had a write. */
+function isSteady(series: Series): boolean {
+  const at = (thirds: number) => series.at(series.lastMs - (thirds * QUIET_MS) / 3)
+  return [0, 1, 2].every((thirds) => at(thirds) > at(thirds + 1))
 }
 
 function ratesOf(series: Series): number[] {
