@@ -119,6 +119,24 @@ tests:
       - expr: count(ALERTS{alertname="ObjectStoreUnavailable", alertstate="firing"}) > bool 0
         eval_time: 200s
         exp_samples: []
+  - name: BackupFailed fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="backup-failed"}'
+        values: '0x120'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="BackupFailed", alertstate="firing"}) > bool 0
+        eval_time: 1100s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: BackupFailed stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="backup-failed"}'
+        values: '0x3 stale'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="BackupFailed", alertstate="firing"}) > bool 0
+        eval_time: 1100s
+        exp_samples: []
   - name: BackupOverdue fires
     interval: 10s
     input_series:

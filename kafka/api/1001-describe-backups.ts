@@ -4,7 +4,7 @@ import { defineApi, type Failure } from './define.ts'
 
 export const describeBackups = defineApi(schema, {
   requiredAcls: { whole: [{ to: 'describe', on: 'cluster' }] },
-  handle: ({ broker }, { jobId }) => broker.backups!.describe(jobId),
+  handle: ({ broker, permissions }, { jobId }) => broker.backups!.describe(jobId, permissions),
   errorResponse: (_context, _request, failure) => backupFailure(failure),
 })
 

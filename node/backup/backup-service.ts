@@ -14,6 +14,7 @@ import { leaderOf, topicById } from '../../kafka/metadata/image/image.ts'
 import { awaitsPromotion } from '../../kafka/metadata/image/mirror.ts'
 import { decodeRecord } from '../../kafka/metadata/image/records.ts'
 import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
+import { backupFailureOf, backupFailureRecords } from '../../kafka/metadata/tier/backup-failure.ts'
 import { canOpen } from '../../kafka/metadata/tier/restored-metadata.ts'
 import { isRestoring } from '../../kafka/metadata/tier/restores.ts'
 import { claimOf } from '../../kafka/metadata/tier/store-claim.ts'
@@ -63,7 +64,7 @@ export class BackupService {
   #last: { job: Job<CreatedBackup>; isWaiting: boolean; isFull: boolean } | undefined
   /** When the backup in progress began. */
   #runningSinceMs: number | undefined
-  #failure: { readonly atMs: number; readonly message: string } | undefined
+  #failedAtMs: number | undefined
   /** The cluster's newest backup and its newest complete one, as this epoch knows them. */
   #newest:
     | { readonly epoch: number; any?: Dated | undefined; complete?: Dated | undefined }
@@ -139,7 +140,7 @@ export class BackupService {
       backups: backups.map((one) => describeBackup(one, tier.isOwn(one))),
       intervalMs: member.settings().number('backup.interval.ms'),
       isRunning: this.#last?.job.isOver === false,
-      lastError: this.#failure?.message ?? null,
+      lastError: backupFailureOf(member.quorum.image),
     } satisfies BackupList
   }
 
@@ -212,7 +213,8 @@ export class BackupService {
       if (!backup.isComplete) {
         throw failed(`Backup ${backupId} was stored, but is incomplete. ${warnings[0]}`)
       }
-      this.#failure = undefined
+      this.#failedAtMs = undefined
+      await this.#storeFailure(null)
       logger.info('Created a backup', {
         event: 'backup.created',
         backupId,
@@ -226,12 +228,22 @@ export class BackupService {
     } catch (error) {
       const { message } = failureOf(error)
       job.check()
-      this.#failure = { atMs: clock.monotonicMs(), message }
+      this.#failedAtMs = clock.monotonicMs()
       logger.error('Failed to create a backup', { event: 'backup.failed', error: message })
+      await this.#storeFailure(message)
       throw error
     } finally {
       this.#runningSinceMs = undefined
     }
+  }
+
+  /** If this node has lost the quorum, the next backup records its own outcome. */
+  async #storeFailure(cause: string | null): Promise<void> {
+    const { controller, quorum } = this.#deps.member
+    if (backupFailureRecords(quorum.image, cause).length === 0) return
+    await controller
+      .decide(({ image }) => ({ records: backupFailureRecords(image, cause), result: undefined }))
+      .catch(failureOf)
   }
 
   async #learnNewest(): Promise<void> {
@@ -252,7 +264,7 @@ export class BackupService {
     const { clock, member } = this.#deps
     const { intervalMs } = this
     if (intervalMs === undefined || this.#last?.job.isOver === false) return false
-    const retryAtMs = this.#failure ? this.#failure.atMs + Math.min(intervalMs, RETRY_MS_MAX) : 0
+    const retryAtMs = (this.#failedAtMs ?? -Infinity) + Math.min(intervalMs, RETRY_MS_MAX)
     const last = this.#newest?.any
     const dueAtMs = last === undefined ? 0 : last.createdMs + intervalMs
     if (clock.monotonicMs() < retryAtMs || clock.nowMs() < dueAtMs) return false

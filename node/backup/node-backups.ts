@@ -1,9 +1,16 @@
 /** A node's backups: it passes client requests to the controller, and serves the calls of nodes. */
 
 import { NONE, NOT_CONTROLLER } from '../../base/wire/errors.ts'
-import type { BackupResponse, BackupsPort, StartRequest } from '../../base/wire/messages/backups.ts'
+import type { BackupList } from '../../base/wire/messages/backup-results.ts'
+import type {
+  BackupResponse,
+  BackupsPort,
+  Permissions,
+  StartRequest,
+} from '../../base/wire/messages/backups.ts'
 import type { World } from '../../base/world.ts'
 import { NO_STORE } from '../../kafka/config/object-store.ts'
+import { HIDDEN_CAUSE, maySeeCause } from '../../kafka/metadata/tier/backup-failure.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import type { Relay } from '../relay/relay.ts'
 import { listRenewals, showsClaim } from '../tier/claim-objects.ts'
@@ -71,8 +78,14 @@ export class NodeBackups implements BackupsPort {
     return intervalMs > 0 ? intervalMs : undefined
   }
 
-  describe(jobId: string): Promise<BackupResponse> {
-    return this.#ask((nodeId) => this.#calls.call(nodeId, 'describe', jobId))
+  describe(jobId: string, permissions: Permissions): Promise<BackupResponse> {
+    return this.#ask(async (nodeId) => {
+      const result = await this.#calls.call(nodeId, 'describe', jobId)
+      const list = result as BackupList
+      if (jobId !== '' || list.lastError === null) return result
+      const isShown = maySeeCause(this.#deps.member.quorum.image, permissions)
+      return isShown ? list : { ...list, lastError: HIDDEN_CAUSE }
+    })
   }
 
   start(request: StartRequest): Promise<BackupResponse> {

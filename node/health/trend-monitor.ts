@@ -8,6 +8,7 @@ import { stackOf } from '../../base/errors.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { inBackground } from '../../base/slices.ts'
 import type { World } from '../../base/world.ts'
+import { storeConfigOf } from '../../kafka/config/object-store.ts'
 import { isRunning, type NodeView } from '../node-view.ts'
 import { EventLog } from '../timeline/event-log.ts'
 import type { Finding } from './findings/finding.ts'
@@ -21,6 +22,7 @@ import { diskFilling } from './rules/disk-filling.ts'
 import { groupFindings } from './rules/groups.ts'
 import { hotPartitions } from './rules/hot-partition.ts'
 import {
+  backupFailed,
   backupOverdue,
   certificateExpiry,
   clockOff,
@@ -207,6 +209,9 @@ export class TrendMonitor {
     yield* shareStateWritesFailing(nodeId, this.#shareFailures)
     this.#backupAges.add(atMs, (backups?.ageMs ?? Infinity) / (backups?.intervalMs ?? Number.NaN))
     yield* backupOverdue(nodeId, this.#backupAges)
+    // Without a store, no later backup could clear the failure.
+    if (this.#isController && storeConfigOf(settings))
+      yield* backupFailed(nodeId, this.#node.quorum.image)
     // Every node keeps this history, so that it survives a change of the controller.
     const flapping = this.#departures.frequent(atMs)
     if (this.#isController) yield* flapping.map(isrFlapping)

@@ -31,7 +31,7 @@ export interface BackupList {
   /** `backup.interval.ms`. */
   readonly intervalMs: number
   readonly isRunning: boolean
-  /** Why the controller's last backup failed, or null. */
+  /** Why the last backup failed, or null. */
   readonly lastError: string | null
 }
 

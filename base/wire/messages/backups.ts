@@ -34,8 +34,12 @@ const response = struct({
 export type StartRequest = Infer<typeof startRequest>
 export type BackupResponse = Infer<typeof response>
 
+export interface Permissions {
+  allows(operation: 'describe', resource: 'topic' | 'transactionalId', name: string): boolean
+}
+
 export interface BackupsPort {
-  describe(jobId: string): Promise<BackupResponse>
+  describe(jobId: string, permissions: Permissions): Promise<BackupResponse>
   start(request: StartRequest): Promise<BackupResponse>
 }
 

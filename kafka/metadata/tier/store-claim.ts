@@ -8,7 +8,7 @@
 import { type ConfigOverrides, type MetadataImage, overridesOf } from '../image/image.ts'
 import type { MetadataRecord } from '../image/records.ts'
 
-const RESOURCE_TYPE = 102
+export const RESOURCE_TYPE = 102
 /** The oldest writers are forgotten. Their backups still expire, but are no longer extended. */
 const WRITERS_MAX = 1000
 
@@ -76,22 +76,26 @@ export const hasStamp = (writers: Writers, { writerId, sequence }: Stamp): boole
 export const rivalOf = (claim: StoreClaim | undefined): string | undefined =>
   claim?.rivalClaim ?? claim?.rivalUpload?.key
 
-function record(resourceName: string, name: string, value: string | null): MetadataRecord {
+export function storeRecord(
+  resourceName: string,
+  name: string,
+  value: string | null,
+): MetadataRecord {
   return { type: 'ConfigRecord', resourceType: RESOURCE_TYPE, resourceName, name, value }
 }
 
 export const claimRecord = (claim: StoreClaim): MetadataRecord =>
-  record('claim', 'state', JSON.stringify(claim))
+  storeRecord('claim', 'state', JSON.stringify(claim))
 
 export const namespaceRecord = (namespace: string): MetadataRecord =>
-  record('claim', 'namespace', namespace)
+  storeRecord('claim', 'namespace', namespace)
 
 /** Adds a renewal to the cluster's history. */
 export function stampRecords(image: MetadataImage, stamp: Stamp): MetadataRecord[] {
   const others = Object.entries(writersOf(image)).filter(([id]) => id !== stamp.writerId)
   const forgotten = others.sort(([, one], [, other]) => other - one).slice(WRITERS_MAX - 1)
   return [
-    ...forgotten.map(([writerId]) => record('writers', writerId, null)),
-    record('writers', stamp.writerId, String(stamp.sequence)),
+    ...forgotten.map(([writerId]) => storeRecord('writers', writerId, null)),
+    storeRecord('writers', stamp.writerId, String(stamp.sequence)),
   ]
 }

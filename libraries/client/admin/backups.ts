@@ -73,9 +73,14 @@ export async function claimStore(requests: AdminRequests): Promise<void> {
   await runJob(requests, { kind: 'claim' }, {})
 }
 
-/** Starts a backup without waiting for it. */
-export async function startBackup(requests: AdminRequests): Promise<void> {
-  await start(requests, { kind: 'create' })
+/** Starts a backup without waiting for it, and returns the ID of its job. */
+export function startBackup(requests: AdminRequests): Promise<string> {
+  return start<string>(requests, { kind: 'create' })
+}
+
+/** Returns null if the controller does not know the job. Throws UserError if the job has failed. */
+export function backupStatus(requests: AdminRequests, jobId: string) {
+  return describe<JobStatus<CreatedBackup> | null>(requests, jobId)
 }
 
 export function createBackup(requests: AdminRequests, options: CreateBackupOptions) {

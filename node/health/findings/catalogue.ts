@@ -58,6 +58,7 @@ export const CATALOGUE = {
   'clock-off': ['warning', 'ClockOff'],
   'object-store-contested': ['critical', 'ObjectStoreContested', 'warning'],
   'backup-damaged': ['critical', 'BackupDamaged', 'warning'],
+  'backup-failed': ['warning', 'BackupFailed'],
   'backup-overdue': ['warning', 'BackupOverdue'],
   'single-point-of-failure': ['warning', 'SinglePointOfFailure'],
   'hot-partition': ['warning', 'HotPartition'],
@@ -71,7 +72,7 @@ export type Kind = keyof typeof CATALOGUE
 
 const KINDS: readonly string[] = Object.keys(CATALOGUE)
 
-/** The HTTP API's name for `last-stable-offset-stuck`. */
+/** The HTTP API's name for `last-stable-offset-stuck`, if no coordinator knows the transaction. */
 export const HANGING_TRANSACTION = 'hanging-transaction'
 
 /** Returns the fields that all findings of a kind share. */

@@ -1,6 +1,8 @@
 /** The rules for the state of one node, such as its connections, its certificate and its clock. */
 
 import { counted, durationText } from '../../../base/units.ts'
+import type { MetadataImage } from '../../../kafka/metadata/image/image.ts'
+import { backupFailureOf, needsOfCause } from '../../../kafka/metadata/tier/backup-failure.ts'
 import type { ConnectionUsage } from '../../../kafka/server/connection-limits.ts'
 import { type Kind, ofKind } from '../findings/catalogue.ts'
 import type { Finding, Symptom } from '../findings/finding.ts'
@@ -102,6 +104,20 @@ export function* shareStateWritesFailing(
     title: `Node ${node} cannot store the acknowledgements of share groups`,
     evidence: `${counted(failures.increase, 'write')} to the share coordinator failed recently.`,
     action: 'Check that every partition of __share_group_state is writable.',
+  }
+}
+
+export function* backupFailed(node: number, image: MetadataImage): Generator<Guarded<Finding>> {
+  const cause = backupFailureOf(image)
+  if (cause === null) return
+  yield {
+    ...ofNode('backup-failed', node),
+    resource: 'cluster',
+    subject: {},
+    title: 'The last backup failed',
+    evidence: 'No backup has succeeded since then.',
+    action: 'Remove the cause, and run `odradek backup create`.',
+    details: [{ label: 'Cause', value: cause, needs: needsOfCause(image) }],
   }
 }
 

@@ -222,6 +222,14 @@ groups:
           summary: 'The tiered offsets {{ $labels.offsets }} of {{ $labels.resource }} cannot be read.'
           description: 'An object is missing or corrupt, so consumers stop at these offsets.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#tierdamaged'
+      - alert: BackupFailed
+        expr: 'odradek_finding_seconds{kind="backup-failed"}'
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The last backup failed.'
+          description: 'A restore would lose everything since the last backup. `odradek backup list` shows why backups fail.'
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#backupfailed'
       - alert: BackupOverdue
         expr: 'odradek_finding_seconds{kind="backup-overdue"}'
         for: 15m
