@@ -21,6 +21,7 @@ import { resetOffsets } from './cluster/offset-reset.ts'
 import { overviewHandlers } from './cluster/overview.ts'
 import { RateCache } from './cluster/rates.ts'
 import { REBALANCE_HANDLERS } from './cluster/rebalancing.ts'
+import { describeTask } from './cluster/tasks.ts'
 import { topicHandlers } from './cluster/topics.ts'
 import {
   abortTransaction,
@@ -110,6 +111,8 @@ export function clusterApi(
     ...nodeHandlers(rates, nodeStatus),
     ...ACCESS_HANDLERS,
     ...subjectHandlers(decoder),
+    task: describeTask,
+    connection: (_request, { cluster }) => ({ options: cluster.connectionOptions }),
     groups: listGroups,
     group: describeGroup,
     resetOffsets,

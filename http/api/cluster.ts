@@ -1,6 +1,7 @@
 /** The overview, topics, nodes and transactions. */
-import { CHANGE, unreachableNodes } from './common.ts'
+import { CHANGE, planned, unreachableNodes } from './common.ts'
 import {
+  between,
   bool,
   type Infer,
   int,
@@ -201,12 +202,26 @@ export type NodeDetail = Infer<typeof NodeDetail>
 
 const LOAD = object({ replicas: int(), leaders: int() })
 
+const NODES_MAX = 1000
+const LOADS = list(object({ id: int(), before: LOAD, after: LOAD }), undefined, NODES_MAX)
+
+export const RebalancePlan = named('RebalancePlan', {
+  changesOnlyRate: bool('True if the rebalance in progress continues with another limit.'),
+  throttleBytesPerSecond: between(1, Number.MAX_SAFE_INTEGER),
+  moves: list(text(), 'One line for each move.', 20_000),
+  omittedCount: int(),
+  copiedBytes: int64(),
+  nodes: LOADS,
+})
+export type RebalancePlan = Infer<typeof RebalancePlan>
+
 export const ClusterRebalance = named('ClusterRebalance', {
   ...CHANGE,
+  ...planned(RebalancePlan),
   moveCount: int(),
   copiedBytes: int64(),
   throttleBytesPerSecond: int(),
-  nodes: list(object({ id: int(), before: LOAD, after: LOAD })),
+  nodes: LOADS,
 })
 export type ClusterRebalance = Infer<typeof ClusterRebalance>
 

@@ -1,5 +1,16 @@
 /** Shapes that several parts of the HTTP API share. */
-import { between, bool, type Infer, int, list, named, oneOf, optional, text } from './schema.ts'
+import {
+  between,
+  bool,
+  type Infer,
+  int,
+  list,
+  named,
+  oneOf,
+  optional,
+  type Schema,
+  text,
+} from './schema.ts'
 
 /** Every request other than GET must have this header, with any value. */
 export const REQUEST_HEADER = 'x-odradek-request'
@@ -40,10 +51,29 @@ export const dryRun = optional(bool('Validates and previews the change without a
 
 /** The response fields of every change. */
 export const CHANGE = {
-  isApplied: bool('False for a dry run.'),
+  isApplied: bool('False for a dry run, and if there was nothing to change.'),
   summary: text('What the request changes, in one sentence.'),
   command: text('The equivalent `odradek` command, or an empty string if there is none.'),
+  task: optional(text('Set if the change has only started. `cluster/task` reports its outcome.')),
 }
+
+/**
+ * The field of a change whose effect depends on the state of the cluster. A dry run returns it, and
+ * a request that sends it back does what the dry run showed, or fails with PLAN_OUTDATED. Long
+ * plans are lists of text, because a request body may have only a limited number of objects.
+ */
+export const planned = <T>(schema: Schema<T>) => ({ plan: optional(schema) })
+
+export const PLAN_OUTDATED = 'PLAN_OUTDATED'
+
+/** The file that commands name on a secured cluster, as `odradek cluster init` writes it. */
+export const CLIENT_FILE = 'secrets/client.properties'
+
+export const Task = named('Task', {
+  state: oneOf(['running', 'done', 'failed', 'unknown'], '`unknown` means that it has ended.'),
+  summary: text(),
+})
+export type Task = Infer<typeof Task>
 
 export const Change = named('Change', CHANGE)
 export type Change = Infer<typeof Change>

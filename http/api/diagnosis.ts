@@ -99,6 +99,10 @@ export const Timeline = named('Timeline', {
   events: list(TimelineEvent, 'The newest event comes first.'),
   hasMore: bool('Whether older events match. Request them with `toMs`.'),
   sinceMs: int('Events before this time are not known.'),
+  completeSinceMs: nullable(
+    int(),
+    'Before this time, the events that only one node knows may be missing. Null if a node is down.',
+  ),
   unreachableNodes: list(int()),
 })
 export type Timeline = Infer<typeof Timeline>

@@ -1,5 +1,5 @@
 /** Classic, consumer and share groups, and the failed jobs of queues. */
-import { CHANGE, unreachableNodes } from './common.ts'
+import { CHANGE, partitionIndex, planned, topicName, unreachableNodes } from './common.ts'
 import { TopicRecord } from './records.ts'
 import {
   bool,
@@ -88,8 +88,11 @@ export const GroupDetail = named('GroupDetail', {
 })
 export type GroupDetail = Infer<typeof GroupDetail>
 
+export const ResetPlan = list(text(), 'One line for each partition.', 100_000)
+
 export const OffsetReset = named('OffsetReset', {
   ...CHANGE,
+  ...planned(ResetPlan),
   blocker: nullable(text(), 'Why the reset would be rejected, such as active members.'),
   partitions: list(
     object({
@@ -108,6 +111,7 @@ export type OffsetReset = Infer<typeof OffsetReset>
 export const Queue = named('Queue', {
   ...GROUP,
   deadLetterTopic: nullable(text()),
+  isPaused: bool(),
   keepsDeadLetters: nullable(bool(), 'Null if the user may not know.'),
   deadLetters: nullable(int64(), 'The records in the dead-letter topic, from all its groups.'),
 })
@@ -128,11 +132,11 @@ export const FailedJob = named('FailedJob', {
   source: nullable(object({ topic: text(), partition: int(), offset: int64() })),
   deliveryCount: nullable(int()),
   message: nullable(text()),
-  isReplayed: nullable(bool(), 'Null if that cannot be determined.'),
+  isReplayed: nullable(bool(), 'Also true if it was discarded. Null if that cannot be determined.'),
 })
 export type FailedJob = Infer<typeof FailedJob>
 
-export const Replay = named('Replay', {
+const REPLAY = {
   ...CHANGE,
   jobs: list(
     object({
@@ -145,5 +149,37 @@ export const Replay = named('Replay', {
       error: nullable(text(), 'Why this job was not replayed.'),
     }),
   ),
-})
+}
+
+export const Replay = named('Replay', REPLAY)
 export type Replay = Infer<typeof Replay>
+
+/** The dead letters of one queue in a range of one partition. */
+export const LetterRange = named('LetterRange', {
+  queue: topicName,
+  topic: topicName,
+  partition: partitionIndex,
+  fromOffset: int64(),
+  toOffset: int64('Exclusive.'),
+})
+export type LetterRange = Infer<typeof LetterRange>
+
+export const DiscardPlan = list(LetterRange, undefined, 5000)
+
+export const ReplayPlan = named('ReplayPlan', {
+  ranges: DiscardPlan,
+  replayed: int('The jobs that earlier steps have replayed.'),
+  skipped: int('The jobs that turned out to be in the queue already.'),
+  failed: int('The jobs that earlier steps could not replay.'),
+  firstError: nullable(text()),
+})
+export type ReplayPlan = Infer<typeof ReplayPlan>
+
+/** `jobs` lists those of this step, or of the first step for a dry run. */
+export const QueueReplay = named('QueueReplay', {
+  ...REPLAY,
+  ...planned(ReplayPlan),
+  rest: optional(ReplayPlan),
+  failed: int('The jobs that this and earlier steps could not replay.'),
+})
+export type QueueReplay = Infer<typeof QueueReplay>

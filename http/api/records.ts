@@ -80,7 +80,8 @@ export const DECODERS = { keyDecoder: optional(Decoder), valueDecoder: optional(
 export const SELECTION = {
   topic: topicName,
   partitions: optional(list(partitionIndex, 'The default is all partitions.')),
-  filter: optional(text('Plain text, or an expression such as `value.amount > 100`.', 1024)),
+  filter: optional(text('An expression, such as `value.amount > 100`.', 1024)),
+  text: optional(text('Plain text to search for, instead of a `filter`.', 1024)),
   isolation: optional(oneOf(['read_committed', 'read_uncommitted'], 'The default is the first.')),
   ...DECODERS,
 }

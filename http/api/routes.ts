@@ -16,6 +16,7 @@ import {
   ClusterRebalance,
   Nodes,
   Overview,
+  RebalancePlan,
   SettingsChange,
   TopicDetail,
   TopicSummary,
@@ -29,12 +30,15 @@ import {
   nodeId,
   PAGING,
   partitionIndex,
+  planned,
+  Task,
   topicName,
   total,
   unreachableNodes,
 } from './common.ts'
 import { FaultAction, Faults, Findings, LagTrend, Timeline, TimelineCategory } from './diagnosis.ts'
 import {
+  DiscardPlan,
   FailedJob,
   GroupDetail,
   GroupSummary,
@@ -42,7 +46,10 @@ import {
   OffsetReset,
   Queue,
   QueueJobs,
+  QueueReplay,
   Replay,
+  ReplayPlan,
+  ResetPlan,
 } from './groups.ts'
 import { Mirror } from './mirror.ts'
 import {
@@ -141,6 +148,10 @@ const SETTINGS = list(
   undefined,
   1000,
 )
+
+const TOPIC_PLAN = planned(object({ topicId: text() }))
+const PRODUCE_PLAN = planned(object({ partition: partitionIndex }))
+const PAUSE_PLAN = planned(list(topicName, 'The queues.', 10_000))
 
 const SESSION_ROUTES = {
   session: {
@@ -281,6 +292,7 @@ const CLUSTER_ROUTES = {
       throttleBytesPerSecond: optional(
         between(1000, 2 ** 40, 'The default is 10 MB for each node.'),
       ),
+      ...planned(RebalancePlan),
       dryRun,
     }),
     response: ClusterRebalance,
@@ -307,6 +319,20 @@ const CLUSTER_ROUTES = {
     needs: ['changes'],
     request: object({ dryRun }),
     response: Change,
+  },
+  task: {
+    method: 'GET',
+    path: 'cluster/task',
+    summary: 'Get the outcome of a backup or a rebalance that was started',
+    request: object({ task: text('From the response to the change.', 100) }),
+    response: Task,
+  },
+  connection: {
+    method: 'GET',
+    path: 'cluster/connection',
+    summary: 'Get the options with which an `odradek` command reaches this cluster',
+    request: NOTHING,
+    response: object({ options: list(text()) }),
   },
   mirror: {
     method: 'GET',
@@ -407,8 +433,8 @@ const TOPIC_ROUTES = {
     path: 'cluster/topics/{topic}',
     summary: 'Delete a topic and its records',
     needs: ['changes'],
-    request: object({ topic: topicName, dryRun }),
-    response: Change,
+    request: object({ topic: topicName, ...TOPIC_PLAN, dryRun }),
+    response: object({ ...CHANGE, ...TOPIC_PLAN }),
   },
 } as const
 
@@ -434,9 +460,10 @@ const RECORD_ROUTES = {
     path: 'cluster/topics/{topic}/tail',
     summary: 'Stream new records as they arrive',
     needs: ['records'],
-    request: object(SELECTION),
+    request: object({ ...SELECTION, cursor: optional(text('From the last `position` event.')) }),
     events: {
       ready: NOTHING,
+      position: object({ cursor: text('Resumes the tail, which may repeat the last records.') }),
       records: list(TopicRecord),
       unavailable: object({
         partitions: list(int(), 'The partitions that cannot be read now. Sent when they change.'),
@@ -478,10 +505,19 @@ const RECORD_ROUTES = {
     path: 'cluster/topics/{topic}/records',
     summary: 'Produce one record with acks=all',
     needs: ['changes'],
-    request: object({ topic: topicName, record: NewRecord, dryRun }),
-    response: object({ ...CHANGE, partition: int(), offset: nullable(int64()) }),
+    request: object({ topic: topicName, record: NewRecord, ...PRODUCE_PLAN, dryRun }),
+    response: object({ ...CHANGE, ...PRODUCE_PLAN, partition: int(), offset: nullable(int64()) }),
   },
 } as const
+
+const FAILED_JOBS = {
+  group: groupId,
+  topic: optional(text('Selects the jobs in this dead-letter topic only.', 249)),
+}
+const REPLAY_OPTIONS = {
+  allowUnverified: optional(bool('Also replay letters that cannot be verified.')),
+  allGroups: optional(bool('Replay although other groups read the topic.')),
+}
 
 const GROUP_ROUTES = {
   groups: {
@@ -514,6 +550,7 @@ const GROUP_ROUTES = {
       partitions: optional(list(partitionIndex, undefined, 100_000)),
       to: oneOf(['earliest', 'latest', 'offset', 'timestamp', 'shift']),
       value: optional(int64('The offset, the time in milliseconds, or the signed distance.')),
+      ...planned(ResetPlan),
       dryRun,
     }),
     response: OffsetReset,
@@ -545,16 +582,30 @@ const GROUP_ROUTES = {
     path: 'cluster/queues/{group}/pause',
     summary: "Pause or resume the delivery of a share group's jobs",
     needs: ['changes'],
-    request: object({ group: groupId, isPaused: bool(), dryRun }),
-    response: Change,
+    request: object({ group: groupId, isPaused: bool(), ...PAUSE_PLAN, dryRun }),
+    response: object({ ...CHANGE, ...PAUSE_PLAN }),
   },
   discardJobs: {
     method: 'POST',
     path: 'cluster/queues/{group}/discard',
     summary: "Mark all of a share group's failed jobs so that no replay runs them",
     needs: ['changes'],
-    request: object({ group: groupId, dryRun }),
-    response: Change,
+    request: object({ ...FAILED_JOBS, ...planned(DiscardPlan), dryRun }),
+    response: object({ ...CHANGE, ...planned(DiscardPlan) }),
+  },
+  replayQueue: {
+    method: 'POST',
+    path: 'cluster/queues/{group}/replay',
+    summary: "Replay a share group's failed jobs in log order, in steps",
+    needs: ['records', 'changes'],
+    request: object({
+      ...FAILED_JOBS,
+      limit: optional(between(1, 10_000, 'The default is all failed jobs.')),
+      ...REPLAY_OPTIONS,
+      ...planned(ReplayPlan),
+      dryRun,
+    }),
+    response: QueueReplay,
   },
   failedJobs: {
     method: 'GET',
@@ -579,8 +630,7 @@ const GROUP_ROUTES = {
     request: object({
       topic: topicName,
       jobs: list(object({ partition: partitionIndex, offset: int64() }), undefined, 100),
-      allowUnverified: optional(bool('Also replay letters that cannot be verified.')),
-      allGroups: optional(bool('Replay although other groups read the topic.')),
+      ...REPLAY_OPTIONS,
       dryRun,
     }),
     response: Replay,

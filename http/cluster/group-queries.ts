@@ -10,6 +10,7 @@ import type { ClientPermissions } from '../../kafka/client-permissions.ts'
 import { groupSettingValue } from '../../kafka/config/group-values.ts'
 import type { GroupSnapshot } from '../../kafka/coordinator/group/group-reads.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
+import { PAUSED } from '../../libraries/client/admin/queue-settings.ts'
 import { LISTED_MAX } from '../../node/health/samples/group-census.ts'
 import { recordsReplays } from '../../node/health/samples/groups.ts'
 import type { NodeView } from '../../node/node-view.ts'
@@ -222,7 +223,8 @@ interface Barrier {
 
 /**
  * Finds the groups that have nothing left to read before a barrier. The distance does not show
- * this, because any number of markers and aborted records may lie in between.
+ * this, because any number of markers and aborted records may lie in between. A member that has
+ * not committed in a partition counts too, because it cannot pass the barrier wherever it started.
  */
 export const WAITING_GROUPS: NodeQuery<
   { readonly partitions: readonly Barrier[] },
@@ -233,7 +235,17 @@ export const WAITING_GROUPS: NodeQuery<
     const keyOf = (one: Omit<Barrier, 'firstOffset'>) => `${one.topic}/${one.partition}`
     const barriers = new Map(partitions.map((one) => [keyOf(one), one.firstOffset]))
     const queues: GroupSnapshot[] = []
-    await node.census.each(({ groupId, kind }) => {
+    const uncommitted: (Barrier & { readonly group: string })[] = []
+    await node.census.each(({ groupId, kind, memberCount, offsets }) => {
+      const isConsuming = kind !== 'share' && memberCount > 0
+      if (isConsuming && permissions.allows('describe', 'group', groupId)) {
+        for (const one of assignedTo(node.groups.groupSnapshot(groupId))) {
+          const firstOffset = barriers.get(keyOf(one))
+          const offset = offsets.get(one.topic)?.get(one.partition)?.offset ?? -1
+          if (firstOffset !== undefined && offset < 0)
+            uncommitted.push({ ...one, firstOffset, group: groupId })
+        }
+      }
       const mayWait =
         kind === 'share' && groupValue(node, groupId, 'share.isolation.level') === 'read_committed'
       const queue = mayWait && node.groups.groupSnapshot(groupId)
@@ -247,13 +259,30 @@ export const WAITING_GROUPS: NodeQuery<
       .map((one) => ({ ...one, firstOffset: barriers.get(keyOf(one)) ?? -1 }))
       .filter(({ offset, firstOffset }) => offset >= 0 && offset <= firstOffset)
     const lags = await node.lags.measure(before)
-    return before.filter((_, at) => lags[at]!.isKnown && lags[at]!.records === 0)
+    const waiting = before.filter((_, at) => lags[at]!.isKnown && lags[at]!.records === 0)
+    return [...waiting, ...uncommitted]
   },
+}
+
+function assignedTo(group: GroupSnapshot | undefined): { topic: string; partition: number }[] {
+  return (group?.members ?? [])
+    .flatMap(({ assignment }) => assignment ?? [])
+    .flatMap(({ topic, partitions }) => partitions.map((partition) => ({ topic, partition })))
 }
 
 function groupValue(node: NodeView, group: string, setting: string, topic?: string): string {
   const overrides = overridesOf(node.quorum.image, RESOURCE.group, group)
   return groupSettingValue(setting, overrides, node.member.settings(), topic)
+}
+
+/** This is a part of the group's state, so it does not need DescribeConfigs. */
+export function isPaused(
+  node: NodeView,
+  { group, topics }: Pick<GroupSummary, 'group' | 'topics'>,
+) {
+  return (topics.length > 0 ? topics : [undefined]).some(
+    (queue) => groupValue(node, group, PAUSED, queue).toLowerCase() === 'true',
+  )
 }
 
 /** Returns null if the group has none, or if the user may not describe that topic. */

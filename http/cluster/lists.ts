@@ -15,21 +15,25 @@ export function searchFor({ search = '' }: Paging): (name: string) => boolean {
 export const compare = <T extends string | number>(a: T, b: T): number =>
   a < b ? -1 : Number(a > b)
 
-/** Sorts by a key and returns one page. Unknown keys come last in both orders. */
+/**
+ * Sorts by a key and returns one page. Unknown keys come last in both orders. In the order of
+ * names, the name that was searched for comes first.
+ */
 export function pageOf<T>(
   items: readonly T[],
-  { order, skip = 0, limit = LIMIT_DEFAULT }: Paging,
+  { search, order, skip = 0, limit = LIMIT_DEFAULT }: Paging,
   nameOf: (item: T) => string,
   keyOf: (item: T) => string | number | null = nameOf,
 ): { items: T[]; total: number } {
   const sign = order === 'desc' ? -1 : 1
   const rows = items.map((item) => ({ item, key: keyOf(item), name: nameOf(item) }))
+  const isSought = ({ key, name }: (typeof rows)[number]) => Number(key === name && name === search)
   rows.sort((a, b) => {
     const byKey =
       a.key === null || b.key === null
         ? Number(a.key === null) - Number(b.key === null)
         : sign * compare(a.key, b.key)
-    return byKey || compare(a.name, b.name)
+    return isSought(b) - isSought(a) || byKey || compare(a.name, b.name)
   })
   return { items: rows.slice(skip, skip + limit).map(({ item }) => item), total: items.length }
 }

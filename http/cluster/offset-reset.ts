@@ -18,7 +18,13 @@ import {
 import { GROUP_KEY } from '../../libraries/client/coordinator.ts'
 import type { OffsetReset } from '../api/groups.ts'
 import type { RequestOf } from '../api/routes.ts'
-import { expectPermission, HttpError, invalidRequest, kafkaError } from '../server/errors.ts'
+import {
+  expectPermission,
+  HttpError,
+  invalidRequest,
+  kafkaError,
+  planOutdated,
+} from '../server/errors.ts'
 import type { ApiContext } from '../server/handlers.ts'
 import { adminRequests } from './admin-requests.ts'
 import type { Position } from './group-queries.ts'
@@ -42,7 +48,8 @@ export async function resetOffsets(
   // Resetting a topic's offsets creates the group, which sets where its first consumer starts.
   const finding = findGroup(cluster, group)
   const found = await (request.topic === undefined ? finding : finding.catch(unlessMissing))
-  const steps = await plan(request, found?.positions ?? [], cluster)
+  const fresh = await plan(request, found?.positions ?? [], cluster)
+  const steps = request.plan === undefined ? fresh : asPreviewed(fresh, request.plan)
   const blocker = found === undefined ? null : activeMembersMessage(found)
   if (blocker !== null && !dryRun) throw kafkaError(NON_EMPTY_GROUP, blocker)
   if (!dryRun && !cluster.image.topics.has(OFFSETS_TOPIC)) await createOffsetsTopic(cluster, group)
@@ -52,6 +59,7 @@ export async function resetOffsets(
     isApplied: !dryRun,
     summary: summaryOf(group, steps),
     command: commandFor(cluster, request),
+    plan: dryRun ? steps.map((step) => `${nameOf(step)} ${step.current} ${step.next}`) : undefined,
     blocker,
     partitions: steps.map(({ topic, partition, current, next, start, end }, at) => {
       const code = codes[at] ?? NONE
@@ -66,6 +74,29 @@ export async function resetOffsets(
       }
     }),
   }
+}
+
+const nameOf = ({ topic, partition }: ResetStep) => `${topic}-${partition}`
+
+/** Keeps the previewed offsets, unless retention has passed them. */
+function asPreviewed(
+  fresh: readonly ResetStep[],
+  previewed: NonNullable<Request['plan']>,
+): ResetStep[] {
+  const steps = new Map(fresh.map((step) => [nameOf(step), step]))
+  const outdated = (name: string) => planOutdated(`The offsets of ${name} have changed`)
+  const kept = previewed.map((line) => {
+    const [, name, from, to] = /^(\S{1,260}) (\w+) (\d+)$/.exec(line) ?? []
+    if (name === undefined) throw invalidRequest('`plan` must be the one of a dry run')
+    const step = steps.get(name)
+    if (step === undefined || String(step.current) !== from || Number(to) > step.end)
+      throw outdated(name)
+    steps.delete(name)
+    return { ...step, next: Math.max(Number(to), step.start) }
+  })
+  const [added] = steps.keys()
+  if (added !== undefined) throw outdated(added)
+  return kept
 }
 
 /** Creates the offsets topic, as the first FindCoordinator request of a client does. */

@@ -12,7 +12,7 @@ import * as admin from '../../libraries/client/admin/topics.ts'
 import type { PartitionDetail, Setting, TopicDetail, TopicSummary } from '../api/cluster.ts'
 import type { Change } from '../api/common.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
-import { invalidRequest } from '../server/errors.ts'
+import { invalidRequest, planOutdated } from '../server/errors.ts'
 import type { ApiContext, Handlers } from '../server/handlers.ts'
 import { adminRequests } from './admin-requests.ts'
 import { GROUP_SUMMARIES } from './group-queries.ts'
@@ -222,10 +222,11 @@ async function growTopic(
 }
 
 async function deleteTopic(
-  { topic: name, dryRun = false }: RequestOf<'deleteTopic'>,
+  { topic: name, plan, dryRun = false }: RequestOf<'deleteTopic'>,
   { cluster }: ApiContext,
-): Promise<Change> {
-  const { partitions } = cluster.topic(name, 'delete')
+): Promise<ResponseOf<'deleteTopic'>> {
+  const { id: topicId, partitions } = cluster.topic(name, 'delete')
+  if (topicId !== (plan?.topicId ?? topicId)) throw planOutdated(`Topic ${name} has been recreated`)
   if (isInternalTopic(name)) {
     throw invalidRequest(`Topic ${name} is internal, and cannot be deleted over HTTP`)
   }
@@ -236,5 +237,6 @@ async function deleteTopic(
     isApplied: !dryRun,
     summary: `Delete topic ${name} and all records in its ${size}.`,
     command: cluster.command('topic delete', [name]),
+    plan: { topicId },
   }
 }

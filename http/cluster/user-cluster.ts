@@ -28,9 +28,12 @@ import { leaderOf, type MetadataImage, type TopicImage } from '../../kafka/metad
 import { peerVersionOf } from '../../kafka/peer-versions.ts'
 import type { NodeView } from '../../node/node-view.ts'
 import { KAFKA_SERVICE } from '../../node/relay/relay.ts'
+import { CLIENT_FILE } from '../api/common.ts'
 import { expectPermission, HttpError, kafkaError, unreachable } from '../server/errors.ts'
 
 export const OFFSETS_TOPIC = '__consumer_offsets'
+/** Kafka's ID of the security protocol. */
+const PLAINTEXT = 0
 /** The client ID of all requests, for quotas and logs. */
 const CLIENT_ID = 'odradek-console'
 /** Limits how long a stalled node can delay a page. It leaves time for measuring lag. */
@@ -108,26 +111,31 @@ export class UserCluster {
     return [...this.image.brokers.values()].filter((one) => !one.isFenced).map(({ id }) => id)
   }
 
-  /** Returns a command that names this cluster, by this node if it serves clients. */
+  /** Returns a command that names this cluster. */
   command(subcommand: string, names: readonly string[], options: readonly string[] = []): string {
-    const ids = [this.node.settings.nodeId, ...this.liveNodes]
-    const address = ids.map((id) => this.address(id)).find((one) => one !== null)
-    return commandOf(
-      `odradek ${subcommand}`,
-      names,
-      address ? [...options, '-b', address] : options,
-    )
+    return commandOf(`odradek ${subcommand}`, names, [...options, ...this.connectionOptions])
+  }
+
+  /** The options with which a command reaches this cluster, by this node if it serves clients. */
+  get connectionOptions(): string[] {
+    const id = [this.node.settings.nodeId, ...this.liveNodes].find((one) => this.#endpoint(one))
+    if (id === undefined) return []
+    const isSecured = this.#endpoint(id)!.securityProtocol !== PLAINTEXT
+    return ['-b', this.address(id)!, ...(isSecured ? ['--command-config', CLIENT_FILE] : [])]
   }
 
   /** The advertised address of a node's first listener for clients, or null if it has none. */
   address(nodeId: number): string | null {
-    const controllerListeners = this.node.settings.list('controller.listener.names')
-    const endpoint = this.image.brokers
-      .get(nodeId)
-      ?.endpoints.find(({ name }) => !controllerListeners.includes(name))
+    const endpoint = this.#endpoint(nodeId)
     if (endpoint === undefined) return null
     const { host, port } = endpoint
     return `${host.includes(':') ? `[${host}]` : host}:${port}`
+  }
+
+  #endpoint(nodeId: number) {
+    const controllerListeners = this.node.settings.list('controller.listener.names')
+    const endpoints = this.image.brokers.get(nodeId)?.endpoints
+    return endpoints?.find(({ name }) => !controllerListeners.includes(name))
   }
 
   /** Authorizes first, so that the error does not reveal whether the topic exists. */

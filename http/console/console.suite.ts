@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { Browser } from 'playwright-core'
@@ -18,7 +18,7 @@ import { startApiCluster } from '../testing/api-cluster.ts'
 import { TOKEN_AUDIENCE, TokenLogin } from '../testing/token-login.ts'
 import { SECTIONS } from './sections.ts'
 import { CHROMIUM, launch, Tab } from './testing/browser.ts'
-import { DevCluster } from './testing/dev-cluster.ts'
+import { DevCluster, paste } from './testing/dev-cluster.ts'
 import { startMailWorker } from './testing/mail-worker.ts'
 import { startRelay } from './testing/proxy.ts'
 import { Shop } from './testing/shop.ts'
@@ -64,10 +64,7 @@ describe('console', () => {
     await tab.press('Log in')
   }
 
-  const search = async (filter: string) => {
-    await tab.fill('Search records', filter)
-    await tab.page.keyboard.press('Enter')
-  }
+  const search = (filter: string) => tab.search('filter', filter)
 
   describe('with the three nodes of the quick start', () => {
     let shop: Shop
@@ -191,17 +188,7 @@ describe('console', () => {
       assert.match(await tab.textOf('dialog'), /"id": 9007199254740993,/)
       await tab.assertAccessible()
       await tab.page.keyboard.press('Escape')
-      await tab.press('Export')
-      const [download] = await Promise.all([
-        tab.page.waitForEvent('download'),
-        tab.follow('Download'),
-      ])
-      assert.equal(
-        readFileSync(await download.path(), 'utf8')
-          .trim()
-          .split('\n').length,
-        1,
-      )
+      assert.equal((await tab.export()).lines.length, 1)
       await search('value.id = 9007199254740992')
       await tab.sees('No matching records')
       tab.expect(/400.*search/)
@@ -236,6 +223,11 @@ describe('console', () => {
       await tab.sees('Stored on')
       await tab.press('Resend')
       await tab.press('Resend')
+      // The link must be reachable although the drawer is open.
+      await tab.page
+        .locator('.toast', { hasText: 'at offset 1' })
+        .getByRole('link')
+        .click({ trial: true })
       await tab.seesRow('0 · 1', /00 ?96 ?ff/)
       await tab.page.keyboard.press('Escape')
       await tab.press('Pause')
@@ -255,7 +247,7 @@ describe('console', () => {
       await shop.producer.send({ topic: 'customers', messages })
       await tab.visit('topics/customers')
       await tab.seesRow(/int64\s*42/)
-      await search('"status": "paid"')
+      await tab.search('text', '"status": "paid"')
       await tab.sees(/^1 match\./)
       assert.equal(await tab.textOf('mark'), '"status": "paid"')
       await search('key = 42 and value.email contains "ann@"')
@@ -297,10 +289,12 @@ describe('console', () => {
       await tab.sees('Move the replicas or the leader of')
       await tab.assertAccessible()
       await tab.press('Start')
+      await tab.sees('Started: Move the replicas')
       await until('node 4 has a replica', async () => {
         const { topics } = await shop.admin.fetchTopicMetadata({ topics: ['skewed'] })
         return topics[0]!.partitions.some((one) => one.partitionId < 12 && one.isr.includes(4))
       })
+      await tab.sees(/The rebalance (has finished|is no longer running)/)
       await tab.sees('No partition is being reassigned')
       await tab.page.getByText('A rebalance is in progress').waitFor({ state: 'detached' })
       await shop.admin.deleteTopics({ topics: ['skewed'] })
@@ -373,6 +367,8 @@ describe('console', () => {
       await assert.rejects(transaction.commit())
       await tab.visit('topics/refunds/records/0/1')
       await tab.sees('Its transaction was aborted')
+      await tab.visit('timeline?category=admin')
+      await tab.seesRow('The transaction of', 'was aborted', 'odradek-console')
     })
 
     test('renders markup, invisible characters and invalid UTF-8 as text', async () => {
@@ -466,7 +462,7 @@ describe('console', () => {
       await tab.assertAccessible()
       await tab.visit('topics/orders')
       await tab.sees('100 records. More')
-      await tab.visit('topics/unreplicated?filter=anything')
+      await tab.visit('topics/unreplicated?text=anything')
       await tab.sees(/Partition \d was not read in full/)
       await tab.sees('The result is incomplete.')
       await tab.visit('topics/unreplicated?tail=true')
@@ -479,12 +475,25 @@ describe('console', () => {
       )
       await tab.visit('timeline?category=node')
       await tab.seesRow(/Node 3/)
+      await tab.sees('It lacks the events of the nodes that did not respond')
       await tab.follow('Elections')
       await tab.seesRow(/lead/i)
       await tab.assertAccessible()
       await tab.visit('')
-      await tab.press('Restart node 3')
+      const card = tab.page.locator('.faults', { has: tab.page.getByLabel('Kill node 3') })
+      const placeOf = async (label: string) => {
+        const [outer, inner] = [
+          await card.boundingBox(),
+          await card.getByLabel(label).boundingBox(),
+        ]
+        return { top: inner!.y - outer!.y, bottom: inner!.y + inner!.height - outer!.y }
+      }
+      const restart = await placeOf('Restart node 3')
+      await card.getByLabel('Restart node 3').dblclick()
       await tab.sees('4 of 4')
+      assert.ok((await placeOf('Isolate node 3')).bottom <= restart.top)
+      await tab.visit('timeline')
+      await tab.sees('It is incomplete before')
     })
 
     for (const [action, state, undo] of [
@@ -528,8 +537,8 @@ describe('console', () => {
         await tab.press('Pause')
         await tab.sees('Paused')
         await tab.press('Replay all')
-        await tab.press('Replay all')
-        await tab.sees('Replayed 0 of 0 jobs')
+        await tab.press('Replay')
+        await tab.sees('Nothing was changed. Replayed 0 jobs')
       } finally {
         await worker.stop()
       }
@@ -622,6 +631,16 @@ describe('console', () => {
       await tab.follow('accounting')
       await tab.sees('An open transaction blocks this group in 3 partitions')
       await tab.assertAccessible()
+    })
+
+    test('says that a group without a commit is waiting for a transaction', async () => {
+      const consumer = await shop.consume('fresh', 'refunds', 'fresh-1', { autoCommit: false })
+      await tab.visit('groups')
+      await tab.seesRow('fresh', 'Blocked by a transaction')
+      await tab.follow('fresh')
+      await tab.sees('An open transaction blocks this group in 3 partitions')
+      await consumer.disconnect()
+      await shop.admin.deleteGroups(['fresh'])
     })
 
     test('does not abort a transaction that began after the preview', async () => {
@@ -741,9 +760,24 @@ describe('console', () => {
       await tab.sees(/^Denied$/)
       await tab.sees(/odradek acl allow write/)
       await tab.assertAccessible()
+      await tab.visit('access?principal=User:bob&operation=read&resource=group&name=billing')
+      const name = tab.page.getByLabel('Resource name')
+      await until('the form follows the link', async () => (await name.inputValue()) === 'billing')
+      assert.equal(await tab.page.getByLabel('Principal').inputValue(), 'User:bob')
       await tab.follow('Users and roles')
       await tab.follow('alice')
       await tab.seesRow('User:alice', 'read', 'orders')
+    })
+
+    test('prints a command that works as pasted', async () => {
+      await tab.visit('topics')
+      await logIn(cluster.credentials.username, cluster.credentials.password)
+      await tab.press('Create topic')
+      await tab.fill('Name', 'pasted')
+      await tab.fill('Your client properties file', cluster.clientFile!)
+      await tab.sees(`--command-config ${cluster.clientFile}`)
+      await paste(await tab.textOf('.command code'))
+      assert.match(await cluster.run(['topic', 'list']), /pasted/)
     })
 
     test('returns to the login form when the session ends', async () => {

@@ -1,4 +1,5 @@
 /** Formats numbers, sizes, durations and times. An unknown value is shown as a dash, never as 0. */
+import { commandOf } from '../../base/shell-command.ts'
 import { durationText } from '../../base/units.ts'
 import { escapeOf, splitInvisible } from '../api/display.ts'
 
@@ -67,6 +68,50 @@ export function dateTime(ms: number, isUtc: boolean): string {
 export function parseDateTime(text: string, isUtc: boolean): number | undefined {
   const ms = Date.parse(isUtc ? `${text}Z` : text)
   return Number.isNaN(ms) ? undefined : ms
+}
+
+/** Removes the separators from a number such as `1,000` or `1 000`. Other text is only trimmed. */
+export function ungrouped(text: string): string {
+  const trimmed = text.trim()
+  return /^-?[1-9]\d{0,2}([,\s]\d{3})+(\.\d+)?$/.test(trimmed)
+    ? trimmed.replace(/[,\s]/g, '')
+    : trimmed
+}
+
+/** Returns undefined for an empty field, and NaN for text that is not a number. */
+export function parseNumber(text: string): number | undefined {
+  const plain = ungrouped(text)
+  if (plain === '') return undefined
+  return /^-?(\d+\.?\d*|\.\d+)$/.test(plain) ? Number(plain) : Number.NaN
+}
+
+const FIELD_LABELS: Readonly<Record<string, string>> = {
+  partitionCount: 'the number of partitions',
+  throttleBytesPerSecond: 'the limit in bytes per second',
+  timestampMs: 'the time',
+  toMs: 'the time',
+}
+
+/** Replaces the API's field names in an error message, such as `record.partition`, with words. */
+export function withoutFieldNames(message: string): string {
+  return message.replace(/`(?:record\.)?([a-z][A-Za-z]*)(?:\[\d+\])?`/g, (_, field: string) => {
+    const words = field.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)
+    return Object.hasOwn(FIELD_LABELS, field) ? FIELD_LABELS[field]! : `the ${words}`
+  })
+}
+
+/** These commands run on a node, and read its files. */
+const LOCAL_COMMANDS = ['odradek doctor', 'odradek service', 'odradek node drain']
+
+/** Adds the options that reach the cluster, if `code` is a command that connects to one. */
+export function withConnection(code: string, options: readonly string[]): string {
+  const isLocal = LOCAL_COMMANDS.some((name) => code.startsWith(name))
+  if (!code.startsWith('odradek ') || isLocal || options.length === 0) return code
+  const added = commandOf(options[0]!, [], options.slice(1))
+  // Only names may follow `--`. Quoted words are skipped, because a name may contain it.
+  const end = [...code.matchAll(/\\.|'[^']*'|"[^"]*"| --(?= )/g)].find(([word]) => word === ' --')
+  const at = end?.index ?? code.length
+  return `${code.slice(0, at)} ${added}${code.slice(at)}`
 }
 
 /** Escapes invisible characters where only a string fits, as in a title or an option. */

@@ -1,6 +1,7 @@
 /** The dialogs that the keyboard opens: a search over the whole cluster, and the shortcuts. */
 import { useEffect, useState } from 'preact/hooks'
 import { useResource } from './api/hooks.ts'
+import { count } from './format.ts'
 import { navigate } from './location.ts'
 import { href } from './route.ts'
 import { SECTIONS } from './sections.ts'
@@ -19,34 +20,48 @@ interface Destination {
   readonly href: string
 }
 
-function useDestinations(text: string): Destination[] {
+function useDestinations(text: string) {
   const [search, setSearch] = useState('')
   useEffect(() => {
     const timer = setTimeout(() => setSearch(text), TYPING_DELAY_MS)
     return () => clearTimeout(timer)
   }, [text])
   const request = search === '' ? undefined : { search, limit: MATCHES_PER_KIND }
-  const topics = useResource('topics', request, 0).data?.items ?? []
-  const groups = useResource('groups', request, 0).data?.items ?? []
+  const topics = useResource('topics', request, 0)
+  const groups = useResource('groups', request, 0)
   const to = (kind: string, icon: IconName, label: string, ...path: string[]) => {
     return { kind, icon, label, href: href(path) }
   }
   const position = ({ label }: Destination) => label.toLowerCase().indexOf(text.toLowerCase())
-  return [
+  const rank = (one: Destination) => (one.label === text ? -1 : position(one))
+  const destinations = [
     ...SECTIONS.map(({ icon, label, path }) => to('Page', icon, label, path)),
-    ...topics.map(({ name }) => to('Topic', 'topics', name, 'topics', name)),
-    ...groups.map(({ group }) => to('Group', 'groups', group, 'groups', group)),
+    ...(topics.data?.items ?? []).map(({ name }) => to('Topic', 'topics', name, 'topics', name)),
+    ...(groups.data?.items ?? []).map(({ group }) => to('Group', 'groups', group, 'groups', group)),
   ]
     .filter((one) => position(one) >= 0)
-    .sort((a, b) => position(a) - position(b))
+    .sort((a, b) => rank(a) - rank(b))
+  const lists = text === '' ? [] : [topics, groups]
+  const isSettled = lists.every(({ key }) => search === text && key === JSON.stringify(request))
+  const omitted = lists.reduce(
+    (sum, { data }) => sum + (data ? data.total - data.items.length : 0),
+    0,
+  )
+  const hasFailed = lists.some(({ error, data }) => error || data?.unreachableNodes.length)
+  return { destinations, isSettled, omitted, hasFailed }
 }
 
 export function Palette() {
   const [text, setText] = useState('')
   const [chosen, setChosen] = useState(0)
-  const destinations = useDestinations(text.trim())
+  const [isSubmitted, setSubmitted] = useState(false)
+  const { destinations, isSettled, omitted, hasFailed } = useDestinations(text.trim())
   const { length } = destinations
   const at = Math.min(chosen, length - 1)
+  const note =
+    (hasFailed && 'Some topics or groups could not be searched.') ||
+    (omitted > 0 && `${count(omitted)} more match. Type more of the name.`) ||
+    (length === 0 && 'No page, topic or group has this name.')
   const move = (event: KeyboardEvent) => {
     if (event.key !== 'ArrowDown' && event.key !== 'ArrowUp') return
     event.preventDefault()
@@ -54,10 +69,16 @@ export function Palette() {
   }
   const open = (event: Event) => {
     event.preventDefault()
+    setSubmitted(true)
+  }
+  // Enter waits for the matches of the whole text.
+  useEffect(() => {
+    if (!isSubmitted || !isSettled) return
+    setSubmitted(false)
     if (length === 0) return
     closeDialog()
     navigate(destinations[at]!.href)
-  }
+  }, [isSubmitted, isSettled])
   return (
     <Dialog title="Go to" class="palette">
       <form onSubmit={open}>
@@ -73,6 +94,7 @@ export function Palette() {
           onInput={(event) => {
             setText(event.currentTarget.value)
             setChosen(0)
+            setSubmitted(false)
           }}
         />
       </form>
@@ -92,7 +114,7 @@ export function Palette() {
           </a>
         ))}
       </div>
-      {length === 0 && <p class="dialog-body muted">No page, topic or group has this name.</p>}
+      {isSettled && note && <p class="dialog-body muted">{note}</p>}
     </Dialog>
   )
 }

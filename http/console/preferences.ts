@@ -1,12 +1,12 @@
-/** The theme and the time zone, which the browser remembers. */
+/** The theme, the time zone and the file for commands, which the browser remembers. */
 import { effect, type Signal, signal } from '@preact/signals'
 
-function stored<T extends string>(name: string, choices: readonly T[]): Signal<T | undefined> {
+function stored<T extends string>(name: string, choices?: readonly T[]): Signal<T | undefined> {
   const key = `odradek.${name}`
   const value = signal<T | undefined>()
   try {
     const text = localStorage.getItem(key)
-    value.value = choices.find((choice) => choice === text)
+    if (text !== null && (choices?.includes(text as T) ?? true)) value.value = text as T
     effect(() => {
       if (value.value !== undefined) localStorage.setItem(key, value.value)
     })
@@ -18,6 +18,8 @@ function stored<T extends string>(name: string, choices: readonly T[]): Signal<T
 
 const chosenTheme = stored('theme', ['light', 'dark'])
 const zone = stored('zone', ['local', 'utc'])
+/** The user's own file for `--command-config`. */
+export const clientFile = stored<string>('client-file')
 
 const systemQuery = matchMedia('(prefers-color-scheme: dark)')
 const isSystemDark = signal(systemQuery.matches)

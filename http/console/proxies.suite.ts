@@ -77,6 +77,12 @@ for (const kind of ['nginx', 'haproxy'] as const) {
         await tab.fill('Value', 'through the proxy')
         await tab.press('Produce')
         await tab.seesRow('through the proxy')
+        await tab.setHidden(true)
+        await cluster.run(['produce', 'orders', 'while hidden'])
+        await tab.setHidden(false)
+        await tab.seesRow('while hidden')
+        await tab.sees('Received 2 records.')
+        assert.equal((await tab.export()).lines.length, 3)
         await tab.close()
       } finally {
         await browser.close()

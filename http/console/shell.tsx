@@ -25,7 +25,9 @@ import { closeDialog, Overlays, openDialog, toast } from './ui/dialog.tsx'
 import { FINDINGS_POLL_MS, findings, rowsOf } from './ui/findings.tsx'
 import { Brand, Icon, IconButton } from './ui/icon.tsx'
 import { Empty, Page } from './ui/layout.tsx'
-import { Badge, Text } from './ui/text.tsx'
+import { Badge, connectionOptions, Text } from './ui/text.tsx'
+
+const CONNECTION_POLL_MS = 30_000
 
 const openPalette = () => openDialog(<Palette />)
 const openHelp = () => openDialog(<Shortcuts />)
@@ -69,8 +71,17 @@ export function Shell({ session }: { session: Session }) {
         <CurrentPage key={pageKey} section={section} name={name} />
       </main>
       <Overlays />
+      <Connection />
     </div>
   )
+}
+
+function Connection() {
+  const { data } = useResource('connection', {}, CONNECTION_POLL_MS)
+  useEffect(() => {
+    connectionOptions.value = data?.options ?? []
+  }, [data?.options.join()])
+  return null
 }
 
 function FindingCount() {
@@ -98,7 +109,7 @@ function SidebarFoot({ session }: { session: Session }) {
       (next) => {
         currentSession.value = next
       },
-      (error: RequestError) => toast(`Failed to log out. ${error.message}`, { isFailure: true }),
+      (error: RequestError) => toast(`Failed to log out. ${error.message}`, { tone: 'bad' }),
     )
   return (
     <div class="sidebar-foot">

@@ -1,7 +1,21 @@
 /** The pure functions that turn values into text and URLs. */
+
 import assert from 'node:assert/strict'
+import fc from 'fast-check'
+import { commandOf } from '../../base/shell-command.ts'
 import { jsonTokens } from '../api/display.ts'
-import { bytes, compact, count, dateTime, duration, UNKNOWN, visible } from './format.ts'
+import {
+  bytes,
+  compact,
+  count,
+  dateTime,
+  duration,
+  parseNumber,
+  UNKNOWN,
+  visible,
+  withConnection,
+  withoutFieldNames,
+} from './format.ts'
 import { href, parseRoute } from './route.ts'
 
 const laidOut = (json: string, isIndented: boolean) =>
@@ -48,6 +62,45 @@ describe('console/text', () => {
     for (const name of ['', '..', 'a/b?c#d', '100%', '<b> & ü']) {
       const route = parseRoute(href(['groups', name, 'members'], { q: name }))
       assert.deepEqual(route, { path: ['groups', name, 'members'], query: { q: name } })
+    }
+  })
+})
+
+describe('console: forms', () => {
+  it('reads every number as the console prints it, and guesses at nothing else', () => {
+    fc.assert(
+      fc.property(fc.maxSafeInteger(), (value) => parseNumber(` ${count(value)}`) === value),
+    )
+    const texts = ['0.5', '1 000', '', '0,5', '0,500', '1,00', '1e3', '0x10']
+    assert.deepEqual(texts.map(parseNumber), [0.5, 1000, undefined, NaN, NaN, NaN, NaN, NaN])
+  })
+
+  it("replaces the API's field names, but not commands", () => {
+    assert.equal(
+      withoutFieldNames('`replicationFactor`, `record.key` and `odradek topic list`'),
+      'the replication factor, the key and `odradek topic list`',
+    )
+  })
+})
+
+describe('console: commands in advice', () => {
+  const options = ['-b', '[::1]:9092', '--command-config', 'secrets/client.properties']
+
+  it('get the options that reach the cluster, whatever names they have', () => {
+    const unit = fc.constantFrom('-', ' -- ', ' ', "'", '"', '\\', 'a')
+    const name = fc.string({ unit, minLength: 1 })
+    fc.assert(
+      fc.property(name, name, (group, topic) => {
+        const command = (more: readonly string[]) =>
+          commandOf('odradek group reset', [group], [`--topic=${topic}`, ...more])
+        assert.equal(withConnection(command([]), options), command(options))
+      }),
+    )
+  })
+
+  it('stay as they are if they run on a node', () => {
+    for (const code of ['odradek doctor FILE', 'odradek node drain', 'retention.ms']) {
+      assert.equal(withConnection(code, options), code)
     }
   })
 })

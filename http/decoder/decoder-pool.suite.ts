@@ -53,7 +53,10 @@ describe('http/decoder/decoder-pool', () => {
         .then(() => endedCount++),
     )
     for (const filter of ['', 'v']) {
-      assert.equal((await decoder.run({ ...harmless, filter }, 'a', signal)).matches.length, 1)
+      assert.equal(
+        (await decoder.run({ ...harmless, filter, isText: true }, 'a', signal)).matches.length,
+        1,
+      )
     }
     assert.equal(endedCount, 0)
     controller.abort()

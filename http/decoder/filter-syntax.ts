@@ -1,5 +1,5 @@
 /**
- * Parses record filters. A filter is an expression if it starts like one, and plain text otherwise.
+ * Parses record filters. The user says whether a filter is plain text or an expression.
  *
  *     expression = conjunction { "or" conjunction }
  *     conjunction = term { "and" term }
@@ -36,7 +36,7 @@ export type Literal = string | number | bigint | LosslessNumber | boolean | null
 export type Operator = '=' | '!=' | '<' | '<=' | '>' | '>=' | 'contains'
 
 export type Filter =
-  | { readonly kind: 'text'; readonly text: string; readonly syntaxError?: string }
+  | { readonly kind: 'text'; readonly text: string }
   | { readonly kind: 'and' | 'or'; readonly terms: readonly Filter[] }
   | { readonly kind: 'not'; readonly term: Filter }
   | { readonly kind: 'exists'; readonly path: Path }
@@ -53,17 +53,6 @@ export type Filter =
       readonly literal: Literal
     }
 
-const ROOT = ROOTS.join('|')
-const EXPRESSION_START = new RegExp(
-  String.raw`^(?:\s|\(|not\b)*(?:exists[\s(]+(?:${ROOT})\b|` +
-    String.raw`(?:${ROOT})(?:[.[]|\s*[=!<>~]|\s+(?:contains|exists)\b))`,
-  'i',
-)
-/** How an expression can start that is also common in text, such as `key=abc` or `offset = 17`. */
-const AMBIGUOUS_START = new RegExp(
-  String.raw`^\s*(?:${ROOT})(?:=|\s*[=!<>~]+\s*[^\s"'=!<>~]|\s+\w[^"']*$)`,
-  'i',
-)
 const SPACE = /\s*/y
 const NAME = /[\p{L}\p{N}_$@-]+/uy
 const HEADER_NAME = /[\p{L}\p{N}_$@.-]+/uy
@@ -73,16 +62,10 @@ const OPERATOR = /!=|<=|>=|==?|<|>|~|contains\b/iy
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t' }
 
 /** Returns undefined for an empty filter, which matches every record. Throws FilterError. */
-export function parseFilter(source: string): Filter | undefined {
-  if (source.trim() === '') return undefined
+export function parseFilter(source: string, isText = false): Filter | undefined {
   const text = source.trim()
-  if (!EXPRESSION_START.test(source)) return { kind: 'text', text }
-  try {
-    return new Parser(source).whole()
-  } catch (error) {
-    if (!(error instanceof FilterError && AMBIGUOUS_START.test(source))) throw error
-    return { kind: 'text', text, syntaxError: error.message }
-  }
+  if (text === '') return undefined
+  return isText ? { kind: 'text', text } : new Parser(source).whole()
 }
 
 /** Returns the key that every matching record must have, if the filter demands one. */

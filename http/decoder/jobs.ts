@@ -51,6 +51,8 @@ export interface Fetched {
 export interface View {
   readonly topic: string
   readonly filter: string
+  /** Whether `filter` is plain text instead of an expression. */
+  readonly isText?: boolean
   /** Whether the subjects of the topic's keys are named after records. */
   readonly hasRecordKeys?: boolean
   readonly keyDecoder: Decoder

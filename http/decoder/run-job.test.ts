@@ -9,7 +9,6 @@ import fc from 'fast-check'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { httpTransport } from '../../libraries/schemas/http-transport.ts'
 import { jsonTokens } from '../api/display.ts'
-import { parseFilter } from './filter-syntax.ts'
 import type { Job } from './jobs.ts'
 import { runJob } from './run-job.ts'
 import { runSchemaJob } from './schema-jobs.ts'
@@ -61,14 +60,14 @@ describe('http/decoder: filters', () => {
 
   it('matches what the grammar says', async () => {
     const matching = [
-      ...['ünï', 'WEB-1', 'key = "17"', 'key = 17', 'value.amount > 100', 'value.note = null'],
+      ...['key = "17"', 'key = 17', 'value.amount > 100', 'value.note = null'],
       ...['value.id > 9007199254740992', 'value.tags contains "a"', 'value.tags[0] = "a"'],
       ...['value["a b"] contains "n"', 'header.trace.source ~ "^web-\\d"', 'value.note exists'],
       ...['not value.missing = 1', 'key = 17 or key = 1 and key = 2', 'not exists(value.missing)'],
       ...['timestamp < "1970-01-02" AND offset <= 0', 'value contains "amount"'],
     ]
     const others = [
-      ...['nothing', 'value.missing != 1', 'value.id = 9007199254740992', 'key != 17'],
+      ...['value.missing != 1', 'value.id = 9007199254740992', 'key != 17'],
       ...['value.constructor exists', 'value.__proto__ exists', 'value.tags.length = 1'],
       ...['(key = 17 or key = 1) and key = 2', 'value.note < 1', 'header.other exists'],
     ]
@@ -79,6 +78,10 @@ describe('http/decoder: filters', () => {
         filter,
       )
     }
+    for (const filter of ['ünï', 'WEB-1', 'nothing', 'key = 17']) {
+      const found = await shown(VALUE, { filter, isText: true })
+      assert.equal(found !== undefined, ['ünï', 'WEB-1'].includes(filter), filter)
+    }
     assert.equal(await shown(null, { filter: 'value = null' }), null)
     assert.equal(await shown('null', { filter: 'value = null' }), undefined)
   })
@@ -86,12 +89,14 @@ describe('http/decoder: filters', () => {
   it('finds text that the JSON writer escaped', async () => {
     const value = String.raw`{"name":"Jos\u00e9 \ud83d\ude00","url":"a\/b","path":"c:\\u0041"}`
     const matching = ['josé 😀', 'a/b', 'u00e9', 'value contains "José"', 'value ~ "a/b"']
-    for (const filter of matching) assert.ok(await shown(value, { filter }), filter)
-    assert.equal(await shown(value, { filter: String.raw`c:\a` }), undefined)
+    for (const [at, filter] of matching.entries()) {
+      assert.ok(await shown(value, { filter, isText: at < 3 }), filter)
+    }
+    assert.equal(await shown(value, { filter: String.raw`c:\a`, isText: true }), undefined)
   })
 
-  async function resultOf(value: Buffer | string, filter: string) {
-    const reply = await run(value, { filter })
+  async function resultOf(value: Buffer | string, filter: string, isText = false) {
+    const reply = await run(value, { filter, isText })
     assert.ok('result' in reply)
     return reply.result
   }
@@ -116,8 +121,8 @@ describe('http/decoder: filters', () => {
         const parts = line.indexOf('U+202E')
         const cuts = [at % line.length, (at % line.length) + length]
         fc.pre(cuts.every((cut) => cut <= parts || cut >= parts + 6))
-        fc.pre(parseFilter(filter)?.kind === 'text')
-        const [match] = (await resultOf(stored, filter)).matches
+        fc.pre(filter !== '')
+        const [match] = (await resultOf(stored, filter, true)).matches
         assert.equal(match?.shown?.excerpt?.match.toLowerCase(), filter.toLowerCase())
       }),
       { numRuns: 300 },
@@ -140,7 +145,12 @@ describe('http/decoder: filters', () => {
       [uuid.replaceAll('-', ''), uuid, `value = "${uuid.toUpperCase()}"`, 'E89B-12d3'],
     ]) {
       for (const filter of [text!, ...filters]) {
-        assert.equal((await shown(hex(bytes!), { filter }))?.reading?.text, text, filter)
+        assert.equal(
+          (await shown(hex(bytes!), { filter, isText: !filter.startsWith('value') }))?.reading
+            ?.text,
+          text,
+          filter,
+        )
       }
     }
     assert.equal((await shown('abcd'))?.reading, undefined)
@@ -171,7 +181,11 @@ describe('http/decoder: filters', () => {
   it('counts binary data of any size that a search does not find', async () => {
     for (let size = 2; size <= 20; size++) {
       for (const filter of ['value.n > 1', 'not value.n exists', 'ann@', 'value contains "ann"']) {
-        const { matches, unexaminedOffsets } = await resultOf(Buffer.alloc(size, 0x90), filter)
+        const { matches, unexaminedOffsets } = await resultOf(
+          Buffer.alloc(size, 0x90),
+          filter,
+          filter === 'ann@',
+        )
         assert.deepEqual([matches.length, unexaminedOffsets.length], [0, 1], `${size} ${filter}`)
       }
     }
@@ -185,9 +199,12 @@ describe('http/decoder: filters', () => {
       'key="a" b=1',
       'offset = 17 was skipped',
       'key exists already',
+      'offset=17',
+      'key.pem',
       'ΟΔΟΣ',
     ]
-    for (const filter of texts) assert.ok(await shown(`${filter}Α`, { filter }), filter)
+    for (const filter of texts)
+      assert.ok(await shown(`${filter}Α`, { filter, isText: true }), filter)
   })
 
   it('finds the fields of JSON that starts with a byte order mark', async () => {

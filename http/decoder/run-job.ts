@@ -36,7 +36,7 @@ let sliced: { readonly key: string; readonly json: Buffer } | undefined
 export async function runJob(job: Job, schemas: Schemas): Promise<JobReply> {
   try {
     if (job.slice !== undefined) return { result: await slice(job, job.slice, schemas) }
-    const filter = parseFilter(job.filter)
+    const filter = parseFilter(job.filter, job.isText)
     return { result: await scan(job, schemas, filter && (await predicateOf(filter))) }
   } catch (error) {
     if (error instanceof FilterError) {

@@ -49,10 +49,11 @@ export function hangingTransaction(stall: Stall, transactions: readonly Transact
     ),
   )
   const transactionalId = blocking?.transactionalId ?? undefined
+  const isHanging = blocking?.state === 'Unknown'
   return {
     ...ofKind(STALL_KIND),
-    kind: HANGING_TRANSACTION,
-    title: `A hanging transaction blocks ${topic}-${partition}`,
+    ...(isHanging && { kind: HANGING_TRANSACTION }),
+    title: `${isHanging ? 'A hanging' : 'An unfinished'} transaction blocks ${topic}-${partition}`,
     resource: `${topic}-${partition}`,
     subject: { topic, partition, offset: String(offset), transactionalId },
     evidence: stall.evidence,

@@ -9,7 +9,7 @@ import { FILTERS } from '../../node/timeline/metadata-events.ts'
 import { causeText } from '../../node/timeline/rebalance-causes.ts'
 import type { Timeline, TimelineEvent } from '../api/diagnosis.ts'
 import type { RequestOf } from '../api/routes.ts'
-import type { NodeQuery, UserCluster } from '../cluster/user-cluster.ts'
+import { type NodeQuery, nodeUnion, type UserCluster } from '../cluster/user-cluster.ts'
 
 const LIMIT_DEFAULT = 100
 
@@ -62,7 +62,11 @@ export async function timelineOf(
   query: TimelineQuery,
   request: Request,
 ): Promise<Timeline> {
-  const { results, unreachableNodes } = await cluster.askAll(query, request)
+  const { results } = await cluster.askAll(query, request)
+  // A node that is down has taken the events that only it knew with it.
+  const unreachableNodes = nodeUnion(
+    [...cluster.image.brokers.keys()].filter((id) => !results.has(id)),
+  )
   const reports = [...results.values()]
   const shared = mergeSteps(reports.flatMap(({ steps }) => steps))
   const events = newest([...shared, ...reports.flatMap(({ own }) => own)], request)
@@ -72,6 +76,8 @@ export async function timelineOf(
     events: events.slice(0, limit).map((event) => withAuthor(event, authorships)),
     hasMore: events.length > limit,
     sinceMs: Math.min(cluster.clock.nowMs(), ...reports.map(({ sinceMs }) => sinceMs)),
+    completeSinceMs:
+      unreachableNodes.length > 0 ? null : Math.max(0, ...reports.map(({ sinceMs }) => sinceMs)),
     unreachableNodes,
   }
 }

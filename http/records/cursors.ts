@@ -50,7 +50,7 @@ export class Cursors {
   }
 
   /** Throws HttpError. */
-  decode(given: string): Cursor {
+  decode(given: string, expectedTopicId: string): Cursor {
     const text = given.startsWith(STORED_PREFIX) ? this.#stored.get(given) : given
     if (text === undefined) {
       throw new HttpError(410, 'CURSOR_EXPIRED', 'This node no longer has the cursor; start again')
@@ -58,6 +58,9 @@ export class Cursors {
     const [topicId = '', ...encoded] = text.split('.')
     const isValid = (part: string) => /^[0-9a-z]{1,6}((-[0-9a-z]{1,10}){2})?$/.test(part)
     if (encoded.length === 0 || !encoded.every(isValid)) throw invalidRequest('`cursor` is invalid')
+    if (topicId !== expectedTopicId) {
+      throw new HttpError(410, 'CURSOR_EXPIRED', 'The cursor belongs to another or a deleted topic')
+    }
     const parts = encoded.map((part) => part.split('-').map((one) => Number.parseInt(one, 36)))
     return {
       topicId,

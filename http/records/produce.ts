@@ -2,7 +2,7 @@
 
 import { counted } from '../../base/units.ts'
 import { encodeBatch, type LogRecord } from '../../base/wire/batch/records.ts'
-import { MESSAGE_TOO_LARGE } from '../../base/wire/errors.ts'
+import { INVALID_RECORD, MESSAGE_TOO_LARGE } from '../../base/wire/errors.ts'
 import { isInternalTopic } from '../../base/wire/topic-names.ts'
 import { produce } from '../../kafka/api/00-produce.ts'
 import { leaderOf, type TopicImage } from '../../kafka/metadata/image/image.ts'
@@ -17,7 +17,7 @@ import { topicValue } from '../cluster/placement.ts'
 import { CHANGE_TIMEOUT_MS, type UserCluster } from '../cluster/user-cluster.ts'
 import type { DecoderPool } from '../decoder/decoder-pool.ts'
 import { registryFor } from '../registry/access.ts'
-import { expectSuccess, invalidRequest, kafkaError } from '../server/errors.ts'
+import { expectSuccess, invalidRequest, kafkaError, planOutdated } from '../server/errors.ts'
 import type { ApiContext } from '../server/handlers.ts'
 
 const ACKS_ALL = -1
@@ -53,7 +53,7 @@ export async function produceRecord(
 }
 
 export async function produceHandler(
-  { topic: name, record, dryRun = false }: RequestOf<'produce'>,
+  { topic: name, record, plan, dryRun = false }: RequestOf<'produce'>,
   context: ApiContext,
   decoder: DecoderPool,
 ): Promise<ResponseOf<'produce'>> {
@@ -79,17 +79,22 @@ export async function produceHandler(
       return { key: header.name, value: bytesOf(header.value, `record.headers[${at}].value`) }
     }),
   }
-  const partition = record.partition ?? partitionFor(cluster, topic, content.key)
+  const isFree = record.partition === undefined && content.key === null
+  const chosen = record.partition ?? partitionFor(cluster, topic, content.key)
+  const partition = plan?.partition ?? chosen
+  if (!isFree && partition !== chosen) throw planOutdated(`Topic ${name} has got more partitions`)
   cluster.leader(name, partition)
   const warnings = registry === undefined ? '' : await schemaWarnings(registry, name, content)
-  if (dryRun) checkSize(cluster, name, content)
+  if (dryRun) checkAcceptable(cluster, name, content)
   const offset = dryRun ? null : await produceRecord(cluster, { topic: name, partition }, content)
   const what =
     content.value === null ? 'a tombstone' : `a value of ${counted(content.value.length, 'byte')}`
+  const place = offset === null ? '' : ` at offset ${offset}`
   return {
     isApplied: !dryRun,
-    summary: `Produce ${what} to ${name}-${partition}.${warnings}`,
-    command: commandFor(cluster, name, record),
+    summary: `Produce ${what} to ${name}-${partition}${place}.${warnings}`,
+    command: commandFor(cluster, name, isFree ? { ...record, partition } : record),
+    plan: { partition },
     partition,
     offset: offset === null ? null : String(offset),
   }
@@ -111,7 +116,10 @@ async function schemaWarnings(registry: Transport, topic: string, content: Recor
 }
 
 /** A dry run sends nothing, so the leader cannot reject the record. */
-function checkSize(cluster: UserCluster, topic: string, content: RecordContent): void {
+function checkAcceptable(cluster: UserCluster, topic: string, content: RecordContent): void {
+  if (content.key === null && topicValue(cluster, topic, 'cleanup.policy')?.includes('compact')) {
+    throw kafkaError(INVALID_RECORD, `Topic ${topic} is compacted, so a record needs a key`)
+  }
   const { length } = encodeBatch([{ ...content, timestampMs: cluster.clock.nowMs() }])
   if (length <= Number(topicValue(cluster, topic, 'max.message.bytes'))) return
   const message = `The record batch of ${length} bytes exceeds max.message.bytes of topic ${topic}`

@@ -1,17 +1,7 @@
 import assert from 'node:assert/strict'
-import { until } from '../../base/testing/until.ts'
-import { findCoordinator } from '../../kafka/api/10-find-coordinator.ts'
-import { shareGroupHeartbeat } from '../../kafka/api/76-share-group-heartbeat.ts'
-import { shareFetch } from '../../kafka/api/78-share-fetch.ts'
-import { alterConfigs } from '../../libraries/client/admin/configs.ts'
 import { DeadLetters } from '../../libraries/client/admin/dead-letters.ts'
-import { remoteRequests } from '../../libraries/client/admin/requests.ts'
-import { deadLettersOf } from '../../libraries/client/dead-letters.ts'
-import { Fetcher } from '../../libraries/client/fetcher.ts'
-import { Producer } from '../../libraries/client/producer.ts'
 import { type ApiCluster, startApiCluster } from '../testing/api-cluster.ts'
-
-const DEAD = 'errors.deadletterqueue.topic.name'
+import { startQueues } from '../testing/failed-queues.ts'
 
 describe('http/records/queue-jobs', () => {
   let cluster: ApiCluster
@@ -24,51 +14,12 @@ describe('http/records/queue-jobs', () => {
   after(() => cluster.stop())
 
   it('counts, replays and discards the letters of each queue of a group', async () => {
-    const { api, node } = cluster.nodes[0]!
+    const { api } = cluster.nodes[0]!
     const client = cluster.client()
     const group = 'workers'
-    for (const topic of ['a', 'b', 'dlq.a', 'dlq.b']) {
-      await api.call('createTopic', { topic, partitionCount: 1 })
-    }
-    const settings = { [DEAD]: 'dlq.a', 'share.topics': `a,b,b:${DEAD}=dlq.b` }
-    await alterConfigs(remoteRequests(client), { group }, settings)
-    const producer = new Producer(client)
-    const consumer = new Fetcher(client, { startAt: 'earliest' })
-    for (const [topic, failedIn] of [
-      ['a', [group, 'other']],
-      ['b', [group, 'other', group, group]],
-    ] as const) {
-      await producer.send(
-        topic,
-        failedIn.map((_, at) => ({ value: Buffer.from(`${at}`) })),
-      )
-      await consumer.assign([{ topic, partition: 0 }])
-      const letters = (await consumer.poll()).map(
-        (job) =>
-          deadLettersOf({
-            record: job,
-            position: job,
-            group: failedIn[job.offset]!,
-            deliveryCount: 1,
-            thrown: '',
-          })[0]!,
-      )
-      await producer.send(`dlq.${topic}`, letters)
-    }
-    const member = { groupId: group, memberId: 'AAAAAAAAAAAAAAAAAAAAAQ' }
-    const topics = ['a', 'b'].map((name) => ({
-      topicId: node.quorum.image.topics.get(name)!.id,
-      partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }],
-    }))
-    await until('the group reads both queues', async () => {
-      await client.request(1, findCoordinator, { keyType: 0, coordinatorKeys: [group] })
-      const join = { ...member, memberEpoch: 0, subscribedTopicNames: ['a', 'b'] }
-      if ((await client.request(1, shareGroupHeartbeat, join)).errorCode !== 0) return false
-      const limits = { maxWaitMs: 20, minBytes: 1, maxRecords: 1, batchSize: 1 }
-      const session = { ...member, shareSessionEpoch: 0, forgottenTopicsData: [] }
-      await client.request(1, shareFetch, { ...session, ...limits, topics })
-      return (await api.call('group', { group })).deadLetterTopics?.length === 2
-    })
+    const queues = await startQueues(cluster, group, ['a', 'b'])
+    await queues.fail('a', [group, 'other'])
+    await queues.fail('b', [group, 'other', group, group])
     const expectFailed = async (count: number) => {
       const own = ['a', 'b'].map(async (queue) =>
         (await DeadLetters.of(client, queue, { group }))!.count(),
@@ -87,5 +38,34 @@ describe('http/records/queue-jobs', () => {
     await expectFailed(3)
     await api.call('discardJobs', { group })
     await expectFailed(0)
+  })
+
+  it('discards and replays only the previewed jobs, in order', async () => {
+    const { api } = cluster.nodes[0]!
+    const group = 'mailers'
+    const queues = await startQueues(cluster, group, ['c', 'd'])
+    const failed = async () => (await api.call('queueJobs', { group })).failed
+    await queues.fail('c', [group, group])
+    await queues.fail(
+      'd',
+      Array.from({ length: 60 }, (_, at) => (at % 2 === 0 ? group : 'other')),
+    )
+    const discard = await api.call('discardJobs', { group, topic: 'dlq.c', dryRun: true })
+    const replay = await api.call('replayQueue', { group, topic: 'dlq.d', dryRun: true })
+    assert.match(replay.command, /^odradek queue replay d .*--limit=30 /)
+    await queues.fail('c', [group, group])
+    await queues.fail('d', [group])
+    await api.call('discardJobs', { group, topic: 'dlq.c', plan: discard.plan })
+    assert.equal(await failed(), 2 + 31)
+    for (let { plan } = replay; plan !== undefined; ) {
+      plan = (await api.call('replayQueue', { group, plan })).rest
+    }
+    assert.deepEqual(
+      await queues.valuesFrom('d', 61),
+      Array.from({ length: 30 }, (_, at) => 2 * at),
+    )
+    assert.equal(await failed(), 2 + 1)
+    const { events } = await api.call('timeline', { categories: ['admin'] })
+    assert.ok(!events.some(({ event }) => event === 'group.offsets_reset'))
   })
 })

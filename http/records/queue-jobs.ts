@@ -1,41 +1,37 @@
 /** Counts the jobs of a share group's queues, pauses them, and discards their failed jobs. */
 
-import { counted } from '../../base/units.ts'
-import { lookUpRanges } from '../../libraries/client/admin/offset-lookup.ts'
-import { countJobs, isQueuePaused, pauseQueue } from '../../libraries/client/admin/queues.ts'
-import { ReplayMarks } from '../../libraries/client/admin/replay.ts'
-import { isLetterOf } from '../../libraries/client/admin/verify-letters.ts'
-import { originOf } from '../../libraries/client/dead-letters.ts'
-import type { ReplayProgress } from '../../libraries/client/share/replay-progress.ts'
+import { countJobs, pauseQueue } from '../../libraries/client/admin/queues.ts'
+import type { LetterRange } from '../api/groups.ts'
 import { adminRequests } from '../cluster/admin-requests.ts'
-import { deadLetterTopicOf } from '../cluster/group-queries.ts'
+import { isPaused } from '../cluster/group-queries.ts'
 import { findGroup } from '../cluster/groups.ts'
-import { expectPermission } from '../server/errors.ts'
-import type { ApiContext, Handlers } from '../server/handlers.ts'
+import { expectPermission, planOutdated } from '../server/errors.ts'
+import type { Handlers } from '../server/handlers.ts'
+import { lettersCommand, lettersText, PendingLetters, totalOf } from './pending-letters.ts'
 import type { RecordReader } from './record-reader.ts'
-
-/** Beyond these limits, every record of a dead-letter partition counts as a failed job. */
-const COUNTED = { matchesMax: 10_000, bytesMax: 16 * 1024 * 1024, durationMsMax: 30_000 }
 
 export const queueJobHandlers = (reader: RecordReader): Handlers => ({
   async queueJobs({ group }, context) {
     const requests = adminRequests(context.cluster)
     const { topics } = await findGroup(context.cluster, group)
-    const sums = { waiting: 0, delayed: 0, running: 0, isPaused: false }
-    const mayReadSettings = context.cluster.permissions.allows('describeConfigs', 'group', group)
+    const sums = { waiting: 0, delayed: 0, running: 0 }
     for (const queue of topics) {
       const { waiting, delayed, running } = await countJobs(requests, { queue, group })
       sums.waiting += waiting
       sums.delayed += delayed
       sums.running += running ?? 0
-      sums.isPaused ||= mayReadSettings && (await isQueuePaused(requests, { queue, group }))
     }
-    const pending = await pendingLetters(reader, group, context)
-    return { ...sums, failed: pending && countOf(pending) }
+    const letters = new PendingLetters(reader, context, group)
+    const ranges = await letters.ranges()
+    const failed = ranges && totalOf(await letters.count(ranges))
+    return { ...sums, failed, isPaused: isPaused(context.cluster.node, { group, topics }) }
   },
 
-  async pauseQueue({ group, isPaused, dryRun = false }, { cluster }) {
+  async pauseQueue({ group, isPaused, plan, dryRun = false }, { cluster }) {
     const { topics } = await findGroup(cluster, group)
+    if (topics.join() !== (plan ?? topics).join()) {
+      throw planOutdated(`The queues of group ${group} have changed`)
+    }
     for (const queue of topics) {
       await pauseQueue(adminRequests(cluster), { queue, group }, isPaused, dryRun)
     }
@@ -47,74 +43,38 @@ export const queueJobHandlers = (reader: RecordReader): Handlers => ({
         .map((queue) => cluster.command(`queue ${verb}`, [queue], [`--group=${group}`]))
         .join('\n')
         .trim(),
+      plan: topics,
     }
   },
 
-  async discardJobs({ group, dryRun = false }, context) {
-    const pending = await pendingLetters(reader, group, context)
-    for (const { marks } of pending ?? []) {
-      expectPermission(context.cluster.permissions, 'read', 'group', marks.groupId)
+  async discardJobs({ group, topic, plan, dryRun = false }, context) {
+    const { cluster } = context
+    const letters = new PendingLetters(reader, context, group)
+    const current = await letters.expectRanges(topic)
+    const found = await letters.count(plan === undefined ? current : within(current, plan))
+    const ranges = found.map(({ range }) => range)
+    for (const range of ranges) {
+      expectPermission(cluster.permissions, 'read', 'group', letters.marksOf(range).groupId)
     }
-    for (const { marks, progress, latest } of (!dryRun && pending) || []) {
-      await marks.write(progress.withAllBelow(latest))
+    for (const range of dryRun ? [] : ranges) {
+      const marks = letters.marksOf(range)
+      await marks.write((await marks.read()).withAllBelow(Number(range.toOffset)))
     }
-    const count = countOf(pending ?? [])
     return {
-      isApplied: !dryRun && count > 0,
-      summary: `Discard ${counted(count, 'failed job')} of group ${group}.`,
-      command: '',
+      isApplied: !dryRun && found.length > 0,
+      summary: `Discard ${lettersText(found)}.`,
+      command: lettersCommand(cluster, 'discard', found, [`--group=${group}`]),
+      plan: ranges,
     }
   },
 })
 
-/** Returns null if the group has no dead-letter topic, or the user may not know the progress. */
-async function pendingLetters(reader: RecordReader, group: string, context: ApiContext) {
-  const { cluster } = context
-  const requests = adminRequests(cluster)
-  const pending = []
-  let hasTopic = false
-  for (const queue of (await findGroup(cluster, group)).topics) {
-    const topic = deadLetterTopicOf(cluster.node, group, cluster.permissions, queue)
-    hasTopic ||= topic !== null
-    if (topic === null || !cluster.image.topics.has(topic)) continue
-    for (const { partition, earliest, latest } of await lookUpRanges(requests, topic)) {
-      const marks = new ReplayMarks(requests, { topic, partition }, { topic: queue, group })
-      if (!cluster.permissions.allows('describe', 'group', marks.groupId)) return null
-      const progress = await marks.read()
-      const span = { topic, partition, from: Math.max(earliest, progress.offset), to: latest }
-      const count = await countLetters(reader, context, span, { queue, group }, progress)
-      pending.push({ latest, marks, progress, count })
-    }
-  }
-  return hasTopic ? pending : null
-}
-
-/** Other queues may use the same topic, so only a user who may read it gets an exact count. */
-async function countLetters(
-  reader: RecordReader,
-  context: ApiContext,
-  { topic, partition, from, to }: { topic: string; partition: number; from: number; to: number },
-  source: { readonly queue: string; readonly group: string },
-  progress: ReplayProgress,
-): Promise<number> {
-  if (from >= to) return 0
-  if (!context.cluster.permissions.allows('read', 'topic', topic))
-    return progress.countOthers(from, to)
-  let [count, next] = [0, from]
-  const request = { topic, partitions: [partition], from: 'offset', offset: `${from}` } as const
-  const { cursor } = await reader.read(request, context, {
-    ...COUNTED,
-    form: 'raw',
-    async deliver(matches) {
-      for (const { raw } of matches) {
-        next = raw!.offset + 1
-        if (!progress.has(raw!.offset) && isLetterOf(originOf(raw!), source)) count++
-      }
-    },
+/** Leaves out the letters that have arrived since the preview. */
+function within(current: readonly LetterRange[], previewed: readonly LetterRange[]): LetterRange[] {
+  const keyOf = ({ queue, topic, partition }: LetterRange) => `${queue} ${topic} ${partition}`
+  const ends = new Map(previewed.map((range) => [keyOf(range), Number(range.toOffset)]))
+  return current.flatMap((range) => {
+    const end = Math.min(ends.get(keyOf(range)) ?? 0, Number(range.toOffset))
+    return end > Number(range.fromOffset) ? { ...range, toOffset: String(end) } : []
   })
-  return count + (cursor === null || next >= to ? 0 : progress.countOthers(next, to))
-}
-
-function countOf(pending: readonly { count: number }[]): number {
-  return pending.reduce((sum, { count }) => sum + count, 0)
 }

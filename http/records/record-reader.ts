@@ -53,13 +53,13 @@ export interface RecordAddress
 }
 
 export class RecordReader {
+  readonly cursors: Cursors
   readonly #decoder: DecoderPool
-  readonly #cursors: Cursors
   readonly #searches = new FairShares(SEARCHES)
 
   constructor(decoder: DecoderPool, random: Pick<Random, 'bytes'>) {
     this.#decoder = decoder
-    this.#cursors = new Cursors(random)
+    this.cursors = new Cursors(random)
   }
 
   /** Checks the permission and the filter. Throws HttpError. */
@@ -68,20 +68,29 @@ export class RecordReader {
     { cluster, signal, account }: ApiContext,
     form: View['form'],
   ): Promise<ScanContext> {
-    const { topic, filter = '', keyDecoder = 'auto', valueDecoder = 'auto' } = selection
+    const { topic, text, keyDecoder = 'auto', valueDecoder = 'auto' } = selection
     cluster.topic(topic, 'read')
+    const isText = text !== undefined
+    if (isText && selection.filter !== undefined) {
+      throw invalidRequest('`text` and `filter` cannot be used together')
+    }
+    const filter = text ?? selection.filter ?? ''
     if (Buffer.byteLength(filter) > FILTER_BYTES_MAX) {
-      throw invalidRequest(`\`filter\` must be at most ${FILTER_BYTES_MAX} bytes long`)
+      throw invalidRequest(
+        `\`${isText ? 'text' : 'filter'}\` must be at most ${FILTER_BYTES_MAX} bytes long`,
+      )
     }
     try {
-      parseFilter(filter)
+      parseFilter(filter, isText)
     } catch (error) {
       if (!(error instanceof FilterError)) throw error
-      throw new HttpError(400, 'INVALID_FILTER', error.message, { column: error.column })
+      const message = `${error.message}; to search for plain text, use text instead of filter`
+      throw new HttpError(400, 'INVALID_FILTER', message, { column: error.column })
     }
     const view = {
       topic,
       filter,
+      isText,
       hasRecordKeys: cluster.node.schemas.strategyOf(topic, 'key') !== 'TopicNameStrategy',
       keyDecoder,
       valueDecoder,
@@ -94,7 +103,7 @@ export class RecordReader {
       this.#decoder.run(work, account, signal, registry)
     // Compiling a regular expression can be slow, so an empty job has the decoder check it.
     const nothing = { partition: 0, fetched: [], fromOffset: 0, toOffset: 0, matchesMax: 0 }
-    if (filter.includes('~')) await decode({ ...view, ...nothing, isBackward: false })
+    if (!isText && filter.includes('~')) await decode({ ...view, ...nothing, isBackward: false })
     const isolation = { isReadCommitted: isReadCommitted(selection) }
     return { cluster, decode, signal, view, ...isolation, isBackward: false }
   }
@@ -132,14 +141,11 @@ export class RecordReader {
     const cursor =
       request.cursor === undefined
         ? { topicId: topic.id, ranges: [], unresolved: partitionsOf(topic, request.partitions) }
-        : this.#cursors.decode(request.cursor)
-    if (cursor.topicId !== topic.id) {
-      throw new HttpError(410, 'CURSOR_EXPIRED', 'The cursor belongs to another or a deleted topic')
-    }
+        : this.cursors.decode(request.cursor, topic.id)
     const resolved = await rangesOf(cluster, request, cursor.unresolved)
     const [failure] = reading.needsAllPartitions ? resolved.failures : []
     if (failure !== undefined) throw new HttpError(503, failure.code, failure.error)
-    const key = requiredKey(parseFilter(view.filter))
+    const key = requiredKey(parseFilter(view.filter, view.isText))
     const scan = new Scan(context, {
       ...reading,
       ranges: [...cursor.ranges, ...resolved.ranges],
@@ -151,7 +157,7 @@ export class RecordReader {
     return {
       ...end,
       failures: [...resolved.failures, ...end.failures],
-      cursor: this.#cursors.encode({ topicId: topic.id, ranges: scan.rest, unresolved }, account),
+      cursor: this.cursors.encode({ topicId: topic.id, ranges: scan.rest, unresolved }, account),
     }
   }
 

@@ -1,4 +1,7 @@
-/** Streams new records. A tail that falls behind skips ahead instead of buffering. */
+/**
+ * Streams new records. A tail that falls behind skips ahead instead of buffering. It reports its
+ * position as a cursor, from which any node can resume it.
+ */
 import { delay } from '../../base/clock.ts'
 import { lookUpOffsets } from '../cluster/admin-requests.ts'
 import { HttpError } from '../server/errors.ts'
@@ -10,6 +13,7 @@ import type { RecordReader } from './record-reader.ts'
 import { Scan } from './scan.ts'
 
 const POLL_MS = 200
+const CURSOR_EVERY_MS = 1000
 /** The limits of one round, which keep a tail much cheaper than a search. */
 const ROUND = { matchesMax: 500, bytesMax: 4 * 1024 * 1024, durationMsMax: 1000 }
 /** How many offsets a tail may be behind. With a filter, most of them cost little. */
@@ -20,10 +24,33 @@ export function tailHandler(reader: RecordReader): Handler<'tail'> {
   return async (request, apiContext, send) => {
     const context = await reader.contextOf(request, apiContext, 'list')
     const { cluster, signal, view, isReadCommitted } = context
-    const backlogMax = view.filter.trim() === '' ? BACKLOG_MAX : FILTERED_BACKLOG_MAX
+    const isFiltered = view.filter.trim() !== ''
+    const backlogMax = isFiltered ? FILTERED_BACKLOG_MAX : BACKLOG_MAX
     const first = cluster.topic(view.topic, 'read')
-    // Partitions that are added later are read from their start.
-    const positions = new Map<number, number>()
+    const resumed =
+      request.cursor === undefined ? undefined : reader.cursors.decode(request.cursor, first.id)
+    const positions = new Map(resumed?.ranges.map((one) => [one.partition, one.fromOffset]))
+    // These start at their end. Partitions that are added later are read from their start.
+    const atEnd = new Set(resumed?.unresolved ?? first.partitions.map(({ index }) => index))
+    /** The backlog of the interruption, which a filter searches instead of skipping it. */
+    let allowance = resumed && isFiltered ? Number.POSITIVE_INFINITY : 0
+    let sent = { state: '', atMs: Number.NEGATIVE_INFINITY }
+    const sendCursor = async (partitions: readonly number[]) => {
+      const [state, atMs] = [[...positions].join(), cluster.clock.monotonicMs()]
+      if (state === sent.state || atMs - sent.atMs < CURSOR_EVERY_MS) return
+      sent = { state, atMs }
+      const ranges = [...positions].map(([partition, at]) => ({
+        partition,
+        fromOffset: at,
+        toOffset: at,
+      }))
+      const unresolved = partitions.filter((one) => atEnd.has(one) && !positions.has(one))
+      const cursor = reader.cursors.encode(
+        { topicId: first.id, ranges, unresolved },
+        apiContext.account,
+      )
+      await send('position', { cursor: cursor! })
+    }
     let reported: readonly number[] = []
     for (let round = 0; ; round++) {
       signal.throwIfAborted()
@@ -43,16 +70,21 @@ export function tailHandler(reader: RecordReader): Handler<'tail'> {
         if (toOffset instanceof HttpError && toOffset.status === 403) throw toOffset
         // An unavailable partition keeps its position until it has a leader again.
         if (toOffset instanceof HttpError) continue
-        const initial = partition < first.partitions.length ? toOffset : 0
-        const fromOffset = Math.min(positions.get(partition) ?? initial, toOffset)
-        pending.push({ partition, fromOffset, toOffset })
+        if (!positions.has(partition)) positions.set(partition, atEnd.has(partition) ? toOffset : 0)
+        pending.push({
+          partition,
+          fromOffset: Math.min(positions.get(partition)!, toOffset),
+          toOffset,
+        })
       }
       if (round === 0) await send('ready', {})
+      await sendCursor(partitions)
       const unavailable = partitions.filter((one) => ends.get(one) instanceof HttpError)
       if (unavailable.join() !== reported.join())
         await send('unavailable', { partitions: unavailable })
       reported = unavailable
-      const { ranges, skipped } = newest(pending, backlogMax)
+      if (unavailable.length === 0) allowance = Math.min(allowance, backlogOf(pending))
+      const { ranges, skipped } = newest(pending, backlogMax + allowance)
       if (skipped > 0) await send('skipped', { offsets: String(skipped) })
       const scan = new Scan(context, { ...ROUND, ranges })
       const { failures, unexaminedRecords } = await scan.run(async (matches) => {
@@ -70,10 +102,12 @@ export function tailHandler(reader: RecordReader): Handler<'tail'> {
   }
 }
 
+const backlogOf = (pending: readonly OffsetRange[]): number =>
+  pending.reduce((sum, range) => sum + range.toOffset - range.fromOffset, 0)
+
 /** Shortens the ranges in proportion, so that together they have about `offsetsMax` offsets. */
 function newest(pending: readonly OffsetRange[], offsetsMax: number) {
-  const backlog = pending.reduce((sum, range) => sum + range.toOffset - range.fromOffset, 0)
-  const share = Math.min(1, offsetsMax / backlog)
+  const share = Math.min(1, offsetsMax / backlogOf(pending))
   let skipped = 0
   const ranges = pending.map((range) => {
     const fromOffset = range.toOffset - Math.ceil((range.toOffset - range.fromOffset) * share)

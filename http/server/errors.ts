@@ -4,7 +4,7 @@ import type { Operation, Resource } from '../../base/security/acls.ts'
 import { errorName, isRetriableCode, NONE } from '../../base/wire/errors.ts'
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
 import { KafkaError } from '../../libraries/client/errors.ts'
-import type { ApiError } from '../api/common.ts'
+import { type ApiError, PLAN_OUTDATED } from '../api/common.ts'
 
 type Details = Omit<ApiError, 'error' | 'code'>
 
@@ -29,6 +29,10 @@ export class HttpError extends Error {
 
 export const invalidRequest = (message: string): HttpError =>
   new HttpError(400, 'INVALID_REQUEST', message)
+
+/** `what` says what has happened since the dry run. */
+export const planOutdated = (what: string): HttpError =>
+  new HttpError(409, PLAN_OUTDATED, `${what} since the preview, so nothing was changed`)
 
 export const unreachable = (nodeId: number): HttpError =>
   new HttpError(503, 'BROKER_NOT_AVAILABLE', `Node ${nodeId} did not respond`)

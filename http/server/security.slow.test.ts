@@ -210,6 +210,7 @@ describe('http/server: a cluster with users and ACLs', () => {
     const endOf = async (user: ApiClient, revoke: () => Promise<unknown>) => {
       for await (const { event, data } of user.events('tail', { topic: 'mine' })) {
         if (event === 'failure') return data.code
+        if (event === 'position') continue
         assert.equal(event, 'ready')
         await revoke()
         await admin.call('produce', { topic: 'mine', record: RECORD })

@@ -8,6 +8,7 @@ import {
   ROUTES,
   type RouteName,
 } from '../../api/routes.ts'
+import { withoutFieldNames } from '../format.ts'
 import { type Query, queryString } from '../route.ts'
 
 /** The code of a request that got no response from the node. */
@@ -21,7 +22,7 @@ export class RequestError extends Error {
   readonly column: number | undefined
 
   constructor(status: number, { error, code, column }: ApiError) {
-    super(error)
+    super(code === 'INVALID_REQUEST' ? withoutFieldNames(error) : error)
     this.status = status
     this.code = code
     this.column = column
@@ -73,6 +74,16 @@ export async function call<N extends RouteName>(
   const signals = [AbortSignal.timeout(SILENCE_MAX_MS), ...(signal ? [signal] : [])]
   try {
     return await (await send(name, request, AbortSignal.any(signals))).json()
+  } catch (error) {
+    throw requestErrorOf(error)
+  }
+}
+
+/** Receives a whole file, which the browser keeps on disk if it is large. Rejects like `call`. */
+export async function download(request: RequestOf<'exportRecords'>, signal: AbortSignal) {
+  try {
+    const response = await send('exportRecords', request, signal)
+    return { headers: response.headers, file: await response.blob() }
   } catch (error) {
     throw requestErrorOf(error)
   }

@@ -26,6 +26,8 @@ export interface Resource<T> {
   readonly data?: T | undefined
   readonly error?: RequestError | undefined
   readonly receivedAtMs?: number | undefined
+  /** The request, as JSON, to which the data or the error belongs. */
+  readonly key?: string | undefined
 }
 
 /** Whether the error means that the resource is gone or forbidden, rather than unavailable. */
@@ -40,6 +42,7 @@ export function useResource<N extends RouteName>(
   pollMs = POLL_MS,
 ): Resource<ResponseOf<N>> {
   const [state, setState] = useState<Resource<ResponseOf<N>>>({})
+  const key = JSON.stringify(request)
   useEffect(() => {
     if (request === undefined || !isVisible.value) return undefined
     const stop = new AbortController()
@@ -49,11 +52,11 @@ export function useResource<N extends RouteName>(
       try {
         const data = await call(name, request, stop.signal)
         if (stop.signal.aborted) return
-        setState({ data, receivedAtMs: Date.now() })
+        setState({ data, receivedAtMs: Date.now(), key })
       } catch (thrown) {
         if (stop.signal.aborted) return
         const error = requestErrorOf(thrown)
-        setState((last) => (isRejection(error) ? { error } : { ...last, error }))
+        setState((last) => (isRejection(error) ? { error, key } : { ...last, error, key }))
         // Repeating a denied request would fill the audit log.
         if (error.status === 403) return
       }
@@ -65,18 +68,20 @@ export function useResource<N extends RouteName>(
       stop.abort()
       clearTimeout(timer)
     }
-  }, [name, JSON.stringify(request), isVisible.value, revision.value])
+  }, [name, key, isVisible.value, revision.value])
   return state
 }
 
 /**
  * Holds an endless stream open, and reconnects when it breaks. Returns the reason while it is
- * broken. The handlers of the first render are used until `request` changes.
+ * broken. The handlers of the first render are used until `request` changes. `resumption` returns
+ * the fields with which a new connection continues the last one.
  */
 export function useStream<N extends RouteName>(
   name: N,
   request: RequestOf<N>,
   handlers: Handlers<N>,
+  resumption?: () => Partial<RequestOf<N>>,
 ): RequestError | undefined {
   const [error, setError] = useState<RequestError | undefined>(undefined)
   useEffect(() => {
@@ -93,7 +98,8 @@ export function useStream<N extends RouteName>(
       ],
     )
     const connect = async () => {
-      const thrown = await stream(name, request, Object.fromEntries(clearing), stop.signal).catch(
+      const resumed = { ...(request as object), ...resumption?.() } as RequestOf<N>
+      const thrown = await stream(name, resumed, Object.fromEntries(clearing), stop.signal).catch(
         (reason: unknown) => reason,
       )
       if (stop.signal.aborted) return

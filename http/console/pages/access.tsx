@@ -1,5 +1,4 @@
 /** Why was my request denied? The ACL that decides a request, and the users, ACLs and quotas. */
-import { useSignal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { type Acl, AclOperation, AclResource } from '../../api/access.ts'
 import type { RequestOf } from '../../api/routes.ts'
@@ -9,11 +8,11 @@ import { byteRate, count, UNKNOWN } from '../format.ts'
 import { route, setQuery } from '../location.ts'
 import { href } from '../route.ts'
 import { Prose } from '../ui/findings.tsx'
-import { Choice, Field } from '../ui/form.tsx'
+import { Choice, Field, useQueryField } from '../ui/form.tsx'
 import { Card, Empty, Notice, Page, Tabs } from '../ui/layout.tsx'
 import { EmptyList, Loaded, LoadedList, paging } from '../ui/resource.tsx'
 import { type Column, FilterBox, Table } from '../ui/table.tsx'
-import { Badge, Command, Text } from '../ui/text.tsx'
+import { Badge, Command, Example, Text } from '../ui/text.tsx'
 
 const POLL_MS = 10_000
 
@@ -64,11 +63,11 @@ const ACL_COLUMNS: readonly Column<Acl>[] = [
 
 function Check() {
   const { query } = route.value
-  const principal = useSignal(query['principal'] ?? session.value?.principal ?? '')
-  const operation = useSignal(query['operation'] ?? 'read')
-  const resource = useSignal(query['resource'] ?? 'topic')
-  const name = useSignal(query['name'] ?? '')
-  const host = useSignal(query['host'] ?? '')
+  const principal = useQueryField('principal', session.value?.principal ?? '')
+  const operation = useQueryField('operation', 'read')
+  const resource = useQueryField('resource', 'topic')
+  const name = useQueryField('name')
+  const host = useQueryField('host')
   const isCluster = resource.value === 'cluster'
   const submit = (event: Event) => {
     event.preventDefault()
@@ -148,7 +147,7 @@ function List<Row>({ what, resource, columns, command, children }: ListProps<Row
   const empty = (
     <EmptyList what={what}>
       <Empty icon="access" title={`No ${what}`}>
-        <Command text={command} />
+        <Example of={command} />
       </Empty>
     </EmptyList>
   )

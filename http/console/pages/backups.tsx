@@ -1,4 +1,5 @@
 /** When was the last backup? A cluster without an object store shows nothing. */
+import { useState } from 'preact/hooks'
 import { useResource } from '../api/hooks.ts'
 import { bytes, count, duration } from '../format.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
@@ -12,6 +13,7 @@ const SHOWN = 5
 
 export function Backups() {
   const { data, error } = useResource('backups', {}, POLL_MS)
+  const [showsAll, setShowsAll] = useState(false)
   if (error !== undefined) return <p class="muted">Backups are unavailable: {error.message}</p>
   if (data === undefined || !data.hasStore) return null
   const { items, intervalMs, isRunning, lastError } = data
@@ -36,8 +38,8 @@ export function Backups() {
         <p class="muted">This cluster has no backup yet.</p>
       ) : (
         <Table
-          label="Newest backups"
-          rows={items.slice(0, SHOWN)}
+          label="Backups"
+          rows={showsAll ? items : items.slice(0, SHOWN)}
           keyOf={({ id }) => id}
           columns={[
             { label: 'ID', cell: ({ id }) => id },
@@ -47,6 +49,11 @@ export function Backups() {
             { label: 'Uploaded', class: 'number', cell: (one) => bytes(one.uploadedBytes) },
           ]}
         />
+      )}
+      {!showsAll && items.length > SHOWN && (
+        <button type="button" class="small" onClick={() => setShowsAll(true)}>
+          Show all {count(items.length)} backups
+        </button>
       )}
     </Card>
   )

@@ -1,22 +1,19 @@
 /** The jobs of a queue that ended in its dead-letter topic, and their replay. */
 import { useSignal } from '@preact/signals'
-import { useEffect, useState } from 'preact/hooks'
-import type { FailedJob, GroupDetail, Replay } from '../../api/groups.ts'
-import type { RequestOf, ResponseOf } from '../../api/routes.ts'
-import { call, type RequestError, requestErrorOf } from '../api/client.ts'
+import { useState } from 'preact/hooks'
+import type { FailedJob, GroupDetail, QueueReplay, Replay } from '../../api/groups.ts'
 import { useResource } from '../api/hooks.ts'
 import { count, plural, UNKNOWN } from '../format.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
-import { Dialog } from '../ui/dialog.tsx'
 import { Choice } from '../ui/form.tsx'
 import { Card, Empty } from '../ui/layout.tsx'
 import { PayloadLine } from '../ui/payload.tsx'
-import { Failure, Loaded } from '../ui/resource.tsx'
+import { Loaded } from '../ui/resource.tsx'
 import { type Column, PAGE_SIZE, Table } from '../ui/table.tsx'
 import { recordHref, Text, Time, TopicLink } from '../ui/text.tsx'
 import { DiscardButton } from './queue-jobs.tsx'
 
-const REPLAY_JOBS_MAX = 100
+const OLDEST_JOBS = 100
 
 const keyOf = ({ record }: FailedJob) => `${record.partition} ${record.offset}`
 const unreplayed = (jobs: readonly FailedJob[]) => jobs.filter(({ isReplayed }) => !isReplayed)
@@ -77,12 +74,12 @@ function columnsOf(topic: string): Column<FailedJob>[] {
       class: 'number',
       cell: (job) =>
         job.isReplayed ? (
-          <span class="muted">Replayed</span>
+          <span class="muted">Replayed or discarded</span>
         ) : (
           <ChangeButton
             label="Replay"
             class="small"
-            dialog={<ReplayDialog topic={topic} jobs={[job]} />}
+            dialog={<ReplayOne topic={topic} job={job} />}
           />
         ),
     },
@@ -107,7 +104,7 @@ function FailedJobs({ group, topic }: { group: string; topic: string }) {
                 <ChangeButton
                   label="Replay oldest first"
                   class="small"
-                  dialog={<ReplayOldest topic={topic} group={group} />}
+                  dialog={<ReplayQueue topic={topic} group={group} limit={OLDEST_JOBS} />}
                 />
               )}
               {jobs.length > 0 && (
@@ -115,9 +112,9 @@ function FailedJobs({ group, topic }: { group: string; topic: string }) {
                   <ChangeButton
                     label="Replay all"
                     class="small"
-                    dialog={<ReplayAll topic={topic} group={group} />}
+                    dialog={<ReplayQueue topic={topic} group={group} />}
                   />
-                  <DiscardButton group={group} />
+                  <DiscardButton group={group} topic={topic} />
                 </>
               )}
             </>
@@ -161,88 +158,8 @@ function failuresOf({ jobs, isApplied }: Replay): string | undefined {
 const canProceed = ({ jobs, isApplied }: Replay) =>
   !isApplied && jobs.some(({ target }) => target !== null)
 
-async function oldestUnreplayed(topic: string, group: string): Promise<FailedJob[]> {
-  const found: FailedJob[] = []
-  let start: { from: 'oldest' } | { cursor: string } = { from: 'oldest' }
-  for (;;) {
-    const { jobs, end }: ResponseOf<'failedJobs'> = await call('failedJobs', {
-      topic,
-      group,
-      limit: REPLAY_JOBS_MAX,
-      ...start,
-    })
-    found.push(...unreplayed(jobs))
-    const isDone = found.length >= REPLAY_JOBS_MAX || end.cursor === null || end.reason === 'end'
-    if (isDone) return found.slice(0, REPLAY_JOBS_MAX)
-    start = { cursor: end.cursor! }
-  }
-}
-
-/** Starts at the oldest job whichever page is shown, so that successive replays keep log order. */
-function ReplayOldest({ topic, group }: { topic: string; group: string }) {
-  const [jobs, setJobs] = useState<FailedJob[] | undefined>(undefined)
-  const [error, setError] = useState<RequestError | undefined>(undefined)
-  useEffect(() => {
-    oldestUnreplayed(topic, group).then(setJobs, (thrown) => setError(requestErrorOf(thrown)))
-  }, [topic, group])
-  if (jobs?.length) return <ReplayDialog topic={topic} jobs={jobs} />
-  const status = jobs ? 'Found no job that has not been replayed.' : 'Finding the oldest jobs…'
-  return (
-    <Dialog title="Replay jobs">
-      <div class="dialog-body">{error ? <Failure error={error} /> : status}</div>
-    </Dialog>
-  )
-}
-
-/** Replays in log order, and leaves out the jobs that fail again meanwhile. */
-async function replayAll(topic: string, group: string, onStatus: (text: string) => void) {
-  const found: FailedJob[] = []
-  for (let start: { from: 'oldest' } | { cursor: string } | null = { from: 'oldest' }; start; ) {
-    const request: RequestOf<'failedJobs'> = { topic, group, limit: REPLAY_JOBS_MAX, ...start }
-    const { jobs, end }: ResponseOf<'failedJobs'> = await call('failedJobs', request)
-    found.push(...unreplayed(jobs))
-    start = end.cursor === null || end.reason === 'end' ? null : { cursor: end.cursor }
-  }
-  let replayed = 0
-  for (let at = 0; at < found.length; at += REPLAY_JOBS_MAX) {
-    const jobs = found
-      .slice(at, at + REPLAY_JOBS_MAX)
-      .map(({ record: { partition, offset } }) => ({ partition, offset }))
-    const result = await call('replayJobs', { topic, jobs })
-    const refused = result.jobs.find(({ needsAllGroups }) => needsAllGroups)
-    if (refused) return onStatus(`Replayed ${plural(replayed, 'job')}. ${refused.error}.`)
-    replayed += result.jobs.filter(({ target }) => target !== null).length
-    onStatus(`Replayed ${replayed} of ${plural(found.length, 'job')}…`)
-  }
-  const rest =
-    replayed < found.length ? ' Replay the others singly to see why they were skipped.' : ''
-  onStatus(`Replayed ${replayed} of ${plural(found.length, 'job')}.${rest}`)
-}
-
-function ReplayAll({ topic, group }: { topic: string; group: string }) {
-  const [status, setStatus] = useState<string | undefined>(undefined)
-  const [error, setError] = useState<RequestError | undefined>(undefined)
-  const start = () => {
-    setStatus('Finding the jobs…')
-    replayAll(topic, group, setStatus).catch((thrown) => setError(requestErrorOf(thrown)))
-  }
-  return (
-    <Dialog title="Replay all failed jobs">
-      <div class="dialog-body">
-        <p role="status">{status ?? 'Each job is added to its queue again, oldest first.'}</p>
-        {error && <Failure error={error} />}
-        {status === undefined && (
-          <button type="button" onClick={start}>
-            Replay all
-          </button>
-        )}
-      </div>
-    </Dialog>
-  )
-}
-
-function ReplayDialog({ topic, jobs }: { topic: string; jobs: readonly FailedJob[] }) {
-  const positions = jobs.map(({ record: { partition, offset } }) => ({ partition, offset }))
+/** The choices that a preview may call for. */
+function useReplayChoices() {
   const unverified = useSignal<'Skip' | 'Replay'>('Skip')
   const reach = useSignal<'Own group' | 'All groups'>('Own group')
   const allGroups = reach.value === 'All groups'
@@ -261,25 +178,49 @@ function ReplayDialog({ topic, jobs }: { topic: string; jobs: readonly FailedJob
       )}
     </>
   )
+  return { options: { allGroups, allowUnverified: unverified.value === 'Replay' }, details }
+}
+
+const EXPLANATION = (
+  <p>Each job is produced to its original topic again, and is marked as replayed.</p>
+)
+
+function problemOf({ plan, rest, failed, summary, jobs }: QueueReplay): string | undefined {
+  if (plan !== undefined)
+    return jobs.find(({ needsAllGroups }) => needsAllGroups)?.error ?? undefined
+  return rest === undefined && failed > 0 ? summary : undefined
+}
+
+function ReplayQueue(request: { topic: string; group: string; limit?: number }) {
+  const { options, details } = useReplayChoices()
+  const { topic, group, limit } = request
   return (
     <ChangeDialog
-      title={`Replay ${plural(jobs.length, 'job')}`}
+      title={limit === undefined ? 'Replay all failed jobs' : 'Replay the oldest failed jobs'}
+      verb="Replay"
+      route="replayQueue"
+      request={{ topic, group, limit, ...options }}
+      details={details}
+      problemOf={problemOf}
+    >
+      {EXPLANATION}
+    </ChangeDialog>
+  )
+}
+
+function ReplayOne({ topic, job }: { topic: string; job: FailedJob }) {
+  const { options, details } = useReplayChoices()
+  const { partition, offset } = job.record
+  return (
+    <ChangeDialog
+      title="Replay this job"
       verb="Replay"
       route="replayJobs"
-      request={{
-        topic,
-        jobs: positions,
-        allGroups,
-        allowUnverified: unverified.value === 'Replay',
-      }}
+      request={{ topic, jobs: [{ partition, offset }], ...options }}
       details={details}
-      problemOf={(result) => (canProceed(result) ? undefined : failuresOf(result))}
+      problemOf={failuresOf}
     >
-      <p>
-        Each job is produced to its original topic again. It stays in the dead-letter topic, and is
-        marked as replayed.
-        {jobs.length === REPLAY_JOBS_MAX && ' Repeat this for any later jobs.'}
-      </p>
+      {EXPLANATION}
     </ChangeDialog>
   )
 }

@@ -9,6 +9,8 @@ import { Dialog, openDialog, toast } from '../ui/dialog.tsx'
 import { Notice } from '../ui/layout.tsx'
 import { Badge, Text } from '../ui/text.tsx'
 
+const FAULTS: readonly FaultAction[] = ['kill', 'pause', 'isolate']
+
 const capitalized = (word: string) => `${word[0]!.toUpperCase()}${word.slice(1)}`
 
 /** Returns undefined outside `odradek dev`, and for a user who may not inject faults. */
@@ -20,7 +22,7 @@ export function useFaults(): Faults | undefined {
 export function FaultButtons({ faults, node }: { faults: Faults | undefined; node: number }) {
   const [isBusy, setBusy] = useState(false)
   const entry = faults?.nodes.find(({ id }) => id === node)
-  if (entry === undefined) return null
+  if (entry === undefined || entry.actions.length === 0) return null
   const inject = async (action: FaultAction) => {
     if (node === session.value?.nodeId && (action === 'kill' || action === 'pause')) {
       return openDialog(
@@ -37,26 +39,32 @@ export function FaultButtons({ faults, node }: { faults: Faults | undefined; nod
       const { summary } = await call('injectFault', { node, action })
       toast(summary)
     } catch (error) {
-      toast(requestErrorOf(error).message, { isFailure: true })
+      toast(requestErrorOf(error).message, { tone: 'bad' })
     }
     setBusy(false)
     refresh()
   }
+  const button = (action: FaultAction) => (
+    <button
+      key={action}
+      type="button"
+      class={action === 'kill' ? 'small danger' : 'small'}
+      aria-label={`${capitalized(action)} node ${node}`}
+      disabled={isBusy || !entry.actions.includes(action)}
+      // The page may have moved under the second click of a double click.
+      onClick={({ detail }) => detail <= 1 && inject(action)}
+    >
+      {capitalized(action)}
+    </button>
+  )
+  // The faults keep their places, so that none appears where the button that undid one was.
   return (
-    <div class="row">
-      {entry.state !== 'running' && <Badge tone="warn">{capitalized(entry.state)}</Badge>}
-      {entry.actions.map((action) => (
-        <button
-          key={action}
-          type="button"
-          class={action === 'kill' ? 'small danger' : 'small'}
-          aria-label={`${capitalized(action)} node ${node}`}
-          disabled={isBusy}
-          onClick={() => inject(action)}
-        >
-          {capitalized(action)}
-        </button>
-      ))}
+    <div class="faults">
+      <div class="row">{FAULTS.map(button)}</div>
+      <div class="row">
+        {entry.state !== 'running' && <Badge tone="warn">{capitalized(entry.state)}</Badge>}
+        {entry.actions.filter((action) => !FAULTS.includes(action)).map(button)}
+      </div>
     </div>
   )
 }

@@ -120,8 +120,10 @@ function Uncommitted({ group }: { group: GroupDetail }) {
 }
 
 /** A group that is past the last stable offset reads uncommitted records, and does not wait. */
-const isWaiting = ({ lag, committedOffset, lastStableOffset }: GroupPartition) =>
-  lag === '0' && Number(committedOffset) <= Number(lastStableOffset)
+const isWaiting = ({ lag, owners, committedOffset, lastStableOffset }: GroupPartition) =>
+  committedOffset === null
+    ? owners.length > 0 || lag === '0'
+    : lag === '0' && Number(committedOffset) <= Number(lastStableOffset)
 
 function Blocked({ partitions }: { partitions: readonly GroupPartition[] }) {
   if (partitions.length === 0) return null
@@ -160,7 +162,7 @@ function Totals(props: { group: GroupDetail; trend: LagTrend | undefined; isBloc
     ({ kind, subject }) => kind === 'unread-records-deleted' && subject.group === group.group,
   )
   const [tone, verdict] =
-    hasLoss || (isBlocked && trend?.verdict === 'caught-up')
+    hasLoss || (isBlocked && ['caught-up', 'unknown'].includes(trend?.verdict ?? 'unknown'))
       ? (['warn', hasLoss ? 'Missed records' : 'Blocked'] as const)
       : VERDICTS[group.areOffsetsUnknown ? 'unknown' : (trend?.verdict ?? 'unknown')]
   const produced = `Produced: ${rate(trend?.producedPerSecond)}`

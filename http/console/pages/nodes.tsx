@@ -8,7 +8,7 @@ import { ChangeButton } from '../ui/change.tsx'
 import { HealthBadge, NodeBadges } from '../ui/cluster.tsx'
 import { ClientAccessBadge, FindingsAbout, Prose } from '../ui/findings.tsx'
 import { Card, Empty, Facts, Meter, Notice, Page, Stat, Stats } from '../ui/layout.tsx'
-import { Freshness, Loaded } from '../ui/resource.tsx'
+import { Freshness, isLive, Loaded } from '../ui/resource.tsx'
 import { PagedTable, Table } from '../ui/table.tsx'
 import { Ago, NodeLink, Text, TopicLink } from '../ui/text.tsx'
 import { Backups } from './backups.tsx'
@@ -55,7 +55,7 @@ export function NodesPage() {
                     <NodeBadges node={node} />
                     <ClientAccessBadge node={node.id} />
                   </div>
-                  <Restart node={node} />
+                  <Restart node={node} isCurrent={isLive(resource)} />
                   <NodeFacts node={node} />
                   {node.disks.map((disk) => (
                     <Disk key={disk.directory} disk={disk} />
@@ -76,7 +76,20 @@ export function NodesPage() {
   )
 }
 
-function Restart({ node: { restart, status } }: { node: NodeDetail }) {
+function Restart({
+  node: { restart, status },
+  isCurrent,
+}: {
+  node: NodeDetail
+  isCurrent: boolean
+}) {
+  if (!isCurrent && restart.verdict === 'safe') {
+    return (
+      <Notice tone="warn" title="Unknown whether a restart is safe">
+        The state of the cluster on this page is out of date.
+      </Notice>
+    )
+  }
   const [tone, title] = RESTART[restart.verdict]
   return (
     <Notice tone={tone} title={status === 'fenced' ? 'Running, but serves no clients' : title}>
@@ -215,19 +228,23 @@ export function NodePage({ id }: { id: string }) {
     >
       <Loaded resource={resource}>
         {() =>
-          node ? <NodeDetails node={node} /> : <Empty icon="nodes" title="No node has this ID" />
+          node ? (
+            <NodeDetails node={node} isCurrent={isLive(resource)} />
+          ) : (
+            <Empty icon="nodes" title="No node has this ID" />
+          )
         }
       </Loaded>
     </Page>
   )
 }
 
-function NodeDetails({ node }: { node: NodeDetail }) {
+function NodeDetails({ node, isCurrent }: { node: NodeDetail; isCurrent: boolean }) {
   const { affected, affectedCount } = node.restart
   return (
     <>
       <FindingsAbout matches={({ subject }) => subject.node === node.id} />
-      <Restart node={node} />
+      <Restart node={node} isCurrent={isCurrent} />
       <Stats>
         <Stat label="Partitions led">{count(node.leaders)}</Stat>
         <Stat label="Records in">{rate(node.recordsPerSecond)}</Stat>

@@ -1,21 +1,20 @@
 /** Draws each partition as a tile in its leader's colour, above one bar for each replica. */
 
 import { useState } from 'preact/hooks'
-import { commandOf } from '../../../base/shell-command.ts'
 import { isInternalTopic } from '../../../base/wire/topic-names.ts'
 import type { Overview, OverviewPartition } from '../../api/cluster.ts'
 import { count, plural, rate } from '../format.ts'
 import { href } from '../route.ts'
 import { HEALTH } from '../ui/cluster.tsx'
 import { Card, Empty } from '../ui/layout.tsx'
-import { Command, nodeColour, TopicLink } from '../ui/text.tsx'
+import { Example, nodeColour, TopicLink } from '../ui/text.tsx'
 
 const TOPICS_SHOWN = 12
 
 export function PartitionMap({ overview }: { overview: Overview }) {
   const [isExpanded, setExpanded] = useState(false)
   const { partitions, counts, nodes } = overview
-  if (partitions.length === 0) return <NoTopics address={nodes[0]?.address ?? undefined} />
+  if (partitions.length === 0) return <NoTopics />
   const topics = new Map<string, OverviewPartition[]>()
   for (const one of partitions) {
     if (!topics.has(one.topic)) topics.set(one.topic, [])
@@ -99,8 +98,7 @@ function Tile({ partition: one }: { partition: OverviewPartition }) {
   )
 }
 
-function NoTopics({ address }: { address: string | undefined }) {
-  const bootstrap = address === undefined ? [] : ['-b', address]
+function NoTopics() {
   return (
     <Card isFlush>
       <Empty icon="topics" title="No topics yet">
@@ -108,7 +106,7 @@ function NoTopics({ address }: { address: string | undefined }) {
           <a href={href(['topics'])}>Create a topic</a>, or produce a first record and watch it
           appear here.
         </p>
-        <Command text={commandOf('npx odradek produce greetings hello', [], bootstrap)} />
+        <Example of="npx odradek produce greetings hello" />
       </Empty>
     </Card>
   )

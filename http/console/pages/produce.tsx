@@ -6,8 +6,8 @@ import type { NewPayload, Payload, TopicRecord } from '../../api/records.ts'
 import type { ResponseOf } from '../../api/routes.ts'
 import type { Template } from '../../api/subjects.ts'
 import { useResource } from '../api/hooks.ts'
+import { parseNumber } from '../format.ts'
 import { ChangeDialog } from '../ui/change.tsx'
-import { toast } from '../ui/dialog.tsx'
 import { Choice, Field, type Options, pairsOf, Select } from '../ui/form.tsx'
 import { recordHref } from '../ui/text.tsx'
 
@@ -24,11 +24,12 @@ const ENCODINGS: Options<Encoding> = [
 /** Counts the records produced in this tab, so that the list of records can reload. */
 export const produced = signal(0)
 
-function announce(topic: string, { partition, offset }: ResponseOf<'produce'>): void {
-  produced.value++
-  const href = recordHref(topic, partition, offset!)
-  toast(`Produced to partition ${partition} at offset ${offset}.`, { href })
-}
+const reload = () => produced.value++
+
+const linkIn =
+  (topic: string) =>
+  ({ partition, offset }: ResponseOf<'produce'>) =>
+    recordHref(topic, partition, offset!)
 
 function payloadOf({ value: encoding }: Signal<Encoding>, data: string): NewPayload | null {
   return encoding === 'null' ? null : { encoding, data }
@@ -66,7 +67,7 @@ export function ProduceDialog({ topic }: { topic: string }) {
   const headers = useSignal('')
   const partition = useSignal('')
   const record = {
-    partition: partition.value === '' ? undefined : Number(partition.value),
+    partition: parseNumber(partition.value),
     key: key.value === '' ? null : payloadOf(keyEncoding, key.value),
     value: payloadOf(valueEncoding, value.value),
     headers: pairsOf(headers.value).map(({ name, value }) => {
@@ -79,7 +80,8 @@ export function ProduceDialog({ topic }: { topic: string }) {
       verb="Produce"
       route="produce"
       request={{ topic, record }}
-      onDone={(result) => announce(topic, result)}
+      hrefOf={linkIn(topic)}
+      onDone={reload}
     >
       {templates.length > 0 && (
         <Select
@@ -101,7 +103,7 @@ export function ProduceDialog({ topic }: { topic: string }) {
           value={valueEncoding}
           options={[...ENCODINGS, ['null', 'Null (tombstone)']]}
         />
-        <Field label="Partition" type="number" value={partition} placeholder="Automatic" />
+        <Field label="Partition" value={partition} placeholder="Automatic" />
       </div>
       <Field label="Headers" type="lines" value={headers} hint="One name=value per line." />
     </ChangeDialog>
@@ -124,7 +126,8 @@ export function ResendDialog({ topic, record }: { topic: string; record: TopicRe
       verb="Resend"
       route="produce"
       request={target.value === '' ? undefined : { topic: target.value, record: copy }}
-      onDone={(result) => announce(target.value, result)}
+      hrefOf={linkIn(target.value)}
+      onDone={reload}
     >
       <Field
         label="Topic"

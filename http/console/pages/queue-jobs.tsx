@@ -51,13 +51,14 @@ export function PauseButton({ group, jobs }: { group: string; jobs: Jobs }) {
   return <ChangeButton label={verb} dialog={dialog} />
 }
 
-export function DiscardButton({ group }: { group: string }) {
+export function DiscardButton({ group, topic }: { group: string; topic: string }) {
   const dialog = (
     <ChangeDialog
       title="Discard all failed jobs"
       verb="Discard"
       route="discardJobs"
-      request={{ group }}
+      request={{ group, topic }}
+      isDestructive
     >
       <p>The jobs stay in the dead-letter topic until they expire, but no replay runs them.</p>
     </ChangeDialog>

@@ -19,9 +19,10 @@ const columnsOf = (blocked: readonly string[]): readonly Column<Queue>[] => [
   {
     label: 'Queue',
     class: 'wide',
-    cell: ({ group }) => (
+    cell: ({ group, isPaused }) => (
       <span class="row">
         <GroupLink name={group} />
+        {isPaused && <Badge tone="warn">Paused</Badge>}
         {blocked.includes(group) && <Badge tone="warn">Blocked by a transaction</Badge>}
         <FindingBadge matches={({ subject }) => subject.group === group} />
       </span>

@@ -1,7 +1,7 @@
 /** Previews and starts a rebalance of replicas and leaders, and shows the one in progress. */
 import { useSignal } from '@preact/signals'
 import type { ClusterRebalance, Nodes } from '../../api/cluster.ts'
-import { byteRate, bytes, count, plural } from '../format.ts'
+import { byteRate, bytes, count, parseNumber, plural } from '../format.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
 import { Field } from '../ui/form.tsx'
 import { Notice } from '../ui/layout.tsx'
@@ -11,7 +11,9 @@ const MEGABYTE = 1_000_000
 
 export function RebalanceDialog() {
   const rate = useSignal('')
-  const throttleBytesPerSecond = rate.value === '' ? undefined : Number(rate.value) * MEGABYTE
+  const megabytes = parseNumber(rate.value)
+  const throttleBytesPerSecond =
+    megabytes === undefined ? undefined : Math.round(megabytes * MEGABYTE)
   return (
     <ChangeDialog
       title="Rebalance the cluster"
@@ -20,12 +22,7 @@ export function RebalanceDialog() {
       request={{ throttleBytesPerSecond }}
       details={(plan) => <Plan plan={plan} />}
     >
-      <Field
-        label="Limit for each node, in MB/s"
-        type="number"
-        value={rate}
-        placeholder="Default"
-      />
+      <Field label="Limit for each node, in MB/s" value={rate} placeholder="Default" />
     </ChangeDialog>
   )
 }

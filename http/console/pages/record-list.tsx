@@ -1,13 +1,14 @@
 /** The results of a search, and the live tail. */
 
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
+import { groupBy } from '../../../base/group-by.ts'
 import type { ScanEnd, ScanProgress, TopicRecord, UnexaminedRecord } from '../../api/records.ts'
 import type { RequestOf } from '../../api/routes.ts'
 import { parseFilter } from '../../decoder/filter-syntax.ts'
-import { type RequestError, requestErrorOf, stream } from '../api/client.ts'
+import { type Handlers, type RequestError, requestErrorOf, stream } from '../api/client.ts'
 import { useStream } from '../api/hooks.ts'
 import { bytes, count, duration, plural } from '../format.ts'
-import { route } from '../location.ts'
+import { hrefWith, route } from '../location.ts'
 import { href } from '../route.ts'
 import { Icon } from '../ui/icon.tsx'
 import { Card, Empty, Meter, Notice, Skeleton } from '../ui/layout.tsx'
@@ -70,26 +71,50 @@ function RecordRow({ topic, record }: { topic: string; record: TopicRecord }) {
 
 interface Scan {
   readonly records: readonly TopicRecord[]
+  /** The number of matches, including those that were dropped to make room. */
+  readonly found: number
   readonly state: 'running' | 'done' | 'cancelled'
-  /** Whether the first matches were dropped to make room. */
-  readonly isTrimmed?: boolean
   /** The totals of the requests that this one continues. */
-  readonly earlier?: {
-    readonly unexamined: number
-    readonly example?: UnexaminedRecord | undefined
-  }
+  readonly earlier?: Totals
   readonly progress?: ScanProgress
   readonly end?: ScanEnd
   readonly error?: RequestError
 }
 
-const unexaminedIn = ({ earlier, progress, end }: Scan) => ({
-  unexamined: (earlier?.unexamined ?? 0) + (progress?.unexaminedRecords ?? 0),
-  example: earlier?.example ?? end?.unexamined[0],
-})
+interface Totals {
+  readonly scannedRecords: number
+  readonly scannedBytes: number
+  readonly elapsedMs: number
+  readonly unexamined: number
+  readonly example: UnexaminedRecord | undefined
+  readonly covered: ScanEnd['covered']
+}
+
+/** Adds up all requests of a search. */
+function totalsOf({ earlier, progress, end }: Scan): Totals {
+  const sum = (field: 'scannedRecords' | 'scannedBytes' | 'elapsedMs') =>
+    (earlier?.[field] ?? 0) + (progress?.[field] ?? 0)
+  // The ranges of one partition are adjacent.
+  const all = [...(earlier?.covered ?? []), ...(end?.covered ?? [])]
+  const covered = [...groupBy(all, ({ partition }) => partition)].map(([partition, ranges]) => ({
+    partition,
+    fromOffset: String(Math.min(...ranges.map((one) => Number(one.fromOffset)))),
+    toOffset: String(Math.max(...ranges.map((one) => Number(one.toOffset)))),
+  }))
+  return {
+    scannedRecords: sum('scannedRecords'),
+    scannedBytes: sum('scannedBytes'),
+    elapsedMs: sum('elapsedMs'),
+    unexamined: (earlier?.unexamined ?? 0) + (progress?.unexaminedRecords ?? 0),
+    example: earlier?.example ?? end?.unexamined[0],
+    covered,
+  }
+}
+
+const isFiltered = ({ filter, text }: RequestOf<'tail'>) => (filter ?? text) !== undefined
 
 function Unexamined({ scan, topic }: { scan: Scan; topic: string }) {
-  const { unexamined, example } = unexaminedIn(scan)
+  const { unexamined, example } = totalsOf(scan)
   if (unexamined === 0) return null
   return (
     <Notice tone="warn" title={`${plural(unexamined, 'record')} could not be examined`}>
@@ -120,23 +145,21 @@ function Failures({ failures }: Pick<ScanEnd, 'failures'>) {
 }
 
 function useScan(request: RequestOf<'search'>) {
-  const [scan, setScan] = useState<Scan>({ records: [], state: 'running' })
+  const [scan, setScan] = useState<Scan>({ records: [], found: 0, state: 'running' })
   const running = useRef<AbortController | undefined>(undefined)
   const update = (changes: Partial<Scan>) => setScan((last) => ({ ...last, ...changes }))
   const run = async (cursor?: string) => {
     const stop = new AbortController()
     running.current = stop
     setScan((last) => {
-      const { records, isTrimmed = false } = last
-      return { records, isTrimmed, earlier: unexaminedIn(last), state: 'running' }
+      return { records: last.records, found: last.found, earlier: totalsOf(last), state: 'running' }
     })
     let hasEnded = false
     const handlers = {
       records: (found: readonly TopicRecord[]) =>
         setScan((last) => {
-          const all = [...last.records, ...found]
-          const isTrimmed = last.isTrimmed || all.length > SEARCH_ROWS_MAX
-          return { ...last, isTrimmed, records: all.slice(-SEARCH_ROWS_MAX) }
+          const records = [...last.records, ...found].slice(-SEARCH_ROWS_MAX)
+          return { ...last, records, found: last.found + found.length }
         }),
       progress: (progress: ScanProgress) => update({ progress }),
       end: (end: ScanEnd) => {
@@ -168,36 +191,32 @@ export function SearchResults({ request }: { request: RequestOf<'search'> }) {
   const isRunning = state === 'running'
   const more = end?.cursor ? (
     <button type="button" class="small" onClick={() => run(end.cursor!)}>
-      {request.filter === undefined ? 'Load more' : 'Continue the search'}
+      {isFiltered(request) ? 'Continue the search' : 'Load more'}
     </button>
   ) : null
   const fraction = Number(progress?.coveredOffsets) / Number(progress?.totalOffsets) || 0
   return (
     <>
       {error && <SearchFailure error={error} filter={request.filter} />}
-      <TakenAsText filter={request.filter} />
+      <TakenAsText text={request.text} />
       {end && <Failures failures={end.failures} />}
       <Unexamined scan={scan} topic={request.topic} />
       {(!error || records.length > 0) && (
         <Card isFlush>
           <div class="scan">
-            <span role="status">{statusOf(scan, request.filter !== undefined)}</span>
+            <span role="status">{statusOf(scan, isFiltered(request))}</span>
             {isRunning && <Meter fraction={fraction} />}
             {isRunning && (
               <button type="button" class="small" onClick={cancel}>
                 Cancel
               </button>
             )}
-            {end && <Coverage end={end} />}
+            {end && <Coverage covered={totalsOf(scan).covered} />}
           </div>
           {records.length > 0 && <RecordTable topic={request.topic} records={records} />}
           {records.length === 0 && isRunning && <Skeleton />}
           {records.length === 0 && end && (
-            <NoRecords
-              request={request}
-              end={end}
-              isComplete={unexaminedIn(scan).unexamined === 0}
-            />
+            <NoRecords request={request} end={end} isComplete={totalsOf(scan).unexamined === 0} />
           )}
           {more && <div class="pager">{more}</div>}
         </Card>
@@ -213,13 +232,12 @@ const STOPS = {
   time: 'Stopped at the time limit of one search.',
 }
 
-function statusOf({ records, state, progress, end, isTrimmed }: Scan, isFiltered: boolean): string {
-  const found = isFiltered
-    ? plural(records.length, 'match', 'matches')
-    : plural(records.length, 'record')
-  const parts = [`${isTrimmed ? 'The last ' : ''}${found}.`]
-  if (isFiltered && progress !== undefined) {
-    const { scannedRecords, scannedBytes, elapsedMs } = progress
+function statusOf(scan: Scan, isFiltered: boolean): string {
+  const { records, found, state, progress, earlier, end } = scan
+  const parts = [`${isFiltered ? plural(found, 'match', 'matches') : plural(found, 'record')}.`]
+  if (found > records.length) parts.push(`The last ${count(records.length)} are shown.`)
+  if (isFiltered && (progress !== undefined || earlier?.scannedRecords)) {
+    const { scannedRecords, scannedBytes, elapsedMs } = totalsOf(scan)
     const scanned = `${plural(scannedRecords, 'record')} (${bytes(scannedBytes)})`
     parts.push(`Scanned ${scanned} in ${duration(elapsedMs)}.`)
   }
@@ -229,9 +247,9 @@ function statusOf({ records, state, progress, end, isTrimmed }: Scan, isFiltered
   return parts.join(' ')
 }
 
-function Coverage({ end }: { end: ScanEnd }) {
+function Coverage({ covered }: Pick<ScanEnd, 'covered'>) {
   const [isOpen, setOpen] = useState(false)
-  const ranges = end.covered.filter(({ fromOffset, toOffset }) => fromOffset !== toOffset)
+  const ranges = covered.filter(({ fromOffset, toOffset }) => fromOffset !== toOffset)
   if (ranges.length === 0) return null
   const rangeOf = ({ partition, fromOffset, toOffset }: ScanEnd['covered'][number]) =>
     `partition ${partition}: ${fromOffset}–${BigInt(toOffset) - 1n}`
@@ -245,20 +263,19 @@ function Coverage({ end }: { end: ScanEnd }) {
   )
 }
 
-/** Keeps a mistake in an expression from looking like a search without results. */
-function TakenAsText({ filter = '' }: { filter: string | undefined }) {
+/** Keeps an expression in the wrong mode from looking like a search without results. */
+function TakenAsText({ text = '' }: { text: string | undefined }) {
   try {
-    const parsed = parseFilter(filter)
-    if (parsed?.kind !== 'text' || parsed.syntaxError === undefined) return null
-    return (
-      <p class="muted">
-        Searching for plain text, because this is not an expression. {parsed.syntaxError}.
-      </p>
-    )
+    if (parseFilter(text) === undefined) return null
   } catch {
-    // The node reports the same error.
     return null
   }
+  return (
+    <Notice tone="info">
+      This is a search for plain text.{' '}
+      <a href={hrefWith({ text: undefined, filter: text })}>Run it as an expression</a>
+    </Notice>
+  )
 }
 
 function SearchFailure({ error, filter }: { error: RequestError; filter: string | undefined }) {
@@ -274,6 +291,7 @@ function SearchFailure({ error, filter }: { error: RequestError; filter: string 
         </mark>
         <Text value={filter.slice(at + 1)} />
       </p>
+      <a href={hrefWith({ filter: undefined, text: filter })}>Search for it as plain text</a>
     </Notice>
   )
 }
@@ -287,7 +305,7 @@ function NoRecords(props: { request: RequestOf<'search'>; end: ScanEnd; isComple
       </Empty>
     )
   }
-  return request.filter === undefined ? (
+  return !isFiltered(request) ? (
     <Empty icon="topics" title="No records here">
       <p>Produce one, or start the live tail to see records as they arrive.</p>
     </Empty>
@@ -306,14 +324,19 @@ interface Tailed {
   readonly received: number
   readonly skipped: bigint
   readonly unexamined: number
-  /** How many times the stream has connected. */
-  readonly starts: number
+  readonly hasStarted: boolean
 }
 
-const NOT_TAILED: Tailed = { records: [], received: 0, skipped: 0n, unexamined: 0, starts: 0 }
+const NOT_TAILED: Tailed = {
+  records: [],
+  received: 0,
+  skipped: 0n,
+  unexamined: 0,
+  hasStarted: false,
+}
 
 function tailStatus(now: Tailed, paused: Tailed | undefined, isLive: boolean): string {
-  const { received, skipped, unexamined, starts } = now
+  const { received, skipped, unexamined } = now
   return [
     paused && `Paused. ${plural(received - paused.received, 'record')} arrived since.`,
     (!paused || !isLive) && (isLive ? 'Tailing.' : 'Not connected.'),
@@ -321,7 +344,6 @@ function tailStatus(now: Tailed, paused: Tailed | undefined, isLive: boolean): s
     (paused ?? now).received > TAIL_ROWS_MAX && `The newest ${TAIL_ROWS_MAX} are shown.`,
     skipped > 0n && `Skipped ${count(skipped)} to keep up.`,
     unexamined > 0 && `${plural(unexamined, 'record')} could not be examined.`,
-    starts > 1 && 'Records produced while the tail was interrupted are missing.',
   ]
     .filter(Boolean)
     .join(' ')
@@ -336,30 +358,43 @@ export function Tail({ request }: { request: RequestOf<'tail'> }) {
   const change = (changes: Partial<typeof shown>) => {
     incoming.current = { ...incoming.current, ...changes }
   }
-  const error = useStream('tail', request, {
+  const cursor = useRef<string | undefined>(undefined)
+  /** The last offset of each partition. A tail repeats the records after its last cursor. */
+  const lastOffsets = useRef(new Map<number, number>())
+  const isNew = ({ partition, offset }: TopicRecord) => {
+    if (Number(offset) <= (lastOffsets.current.get(partition) ?? -1)) return false
+    lastOffsets.current.set(partition, Number(offset))
+    return true
+  }
+  const handlers: Handlers<'tail'> = {
+    position: (position) => {
+      cursor.current = position.cursor
+    },
     ready: () => {
-      change({ starts: incoming.current.starts + 1 })
+      change({ hasStarted: true })
       setUnavailable([])
     },
     unavailable: ({ partitions }) => setUnavailable(partitions),
     skipped: ({ offsets }) => change({ skipped: incoming.current.skipped + BigInt(offsets) }),
     unexamined: ({ records }) => change({ unexamined: incoming.current.unexamined + records }),
-    records: (batch) => {
+    records: (sent) => {
+      const batch = sent.filter(isNew)
       const { records, received } = incoming.current
       const newest = [...batch.toReversed(), ...records].slice(0, TAIL_ROWS_MAX)
       change({ records: newest, received: received + batch.length })
     },
-  })
+  }
+  const error = useStream('tail', request, handlers, () => ({ cursor: cursor.current }))
   useEffect(() => {
     const timer = setInterval(() => setShown(incoming.current), TAIL_RENDER_MS)
     return () => clearInterval(timer)
   }, [])
   const { records } = paused ?? shown
-  const isLive = shown.starts > 0 && error === undefined
+  const isLive = shown.hasStarted && error === undefined
   return (
     <>
       {error && <SearchFailure error={error} filter={request.filter} />}
-      <TakenAsText filter={request.filter} />
+      <TakenAsText text={request.text} />
       {isLive && unavailable.length > 0 && (
         <Notice
           tone="warn"

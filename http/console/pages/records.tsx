@@ -1,19 +1,19 @@
 /** Did my record arrive? The controls for browsing, searching, tailing and exporting records. */
 import { useSignal } from '@preact/signals'
-import { useEffect, useLayoutEffect, useRef } from 'preact/hooks'
+import { useLayoutEffect, useRef } from 'preact/hooks'
 import type { TopicDetail } from '../../api/cluster.ts'
 import type { Decoder } from '../../api/records.ts'
 import type { RequestOf } from '../../api/routes.ts'
-import { encode } from '../api/client.ts'
 import { whyDisabled } from '../api/session.ts'
-import { count, plural } from '../format.ts'
+import { plural } from '../format.ts'
 import { hrefWith, navigate, route, setQuery } from '../location.ts'
 import { href } from '../route.ts'
-import { closeDialog, Dialog, openDialog } from '../ui/dialog.tsx'
-import { Choice, type Options, Select, TimeField } from '../ui/form.tsx'
+import { Dialog, openDialog } from '../ui/dialog.tsx'
+import { type Options, Select, TimeField } from '../ui/form.tsx'
 import { useHeldBack } from '../ui/held-back.ts'
 import { Icon, IconButton } from '../ui/icon.tsx'
 import { Card, Empty, Facts, Notice } from '../ui/layout.tsx'
+import { ExportDialog } from './export.tsx'
 import { produced } from './produce.tsx'
 import { DecoderSelect, RecordDrawer } from './record.tsx'
 import { SearchResults, Tail } from './record-list.tsx'
@@ -27,16 +27,25 @@ const STARTS: Options<Start> = [
   ['timestamp', 'A time'],
   ['group', "A group's position"],
 ]
+const PLACEHOLDERS = {
+  text: 'Any text in a key, a value or a header',
+  filter: 'key = "u-17" and value.amount > 100',
+}
+
+type Mode = keyof typeof PLACEHOLDERS
+
 /** A topic with more partitions gets a number field in place of a list. */
 const PARTITION_OPTIONS_MAX = 200
 const HOUR_MS = 3_600_000
 
 /** Builds the request from the URL. The server validates what the user may have edited. */
 function requestsOf(topic: string) {
-  const { filter, partition, isolation, from, at, keyDecoder, valueDecoder } = route.value.query
+  const { filter, text, partition, isolation, from, at, keyDecoder, valueDecoder } =
+    route.value.query
   const tail: RequestOf<'tail'> = {
     topic,
     filter,
+    text,
     partitions: partition === undefined ? undefined : [Number(partition)],
     isolation: isolation as 'read_uncommitted' | undefined,
     keyDecoder: keyDecoder as Decoder | undefined,
@@ -70,7 +79,7 @@ export function RecordsTab({ topic }: { topic: TopicDetail }) {
   const [, , , partition, offset] = path
   const { tail, search } = requestsOf(topic.name)
   const isTail = query['tail'] === 'true'
-  const isBrowsing = !isTail && search.filter === undefined
+  const isBrowsing = !isTail && (search.filter ?? search.text) === undefined
   const key = `${runs.value} ${isBrowsing && produced.value} ${JSON.stringify(search)}`
   return (
     <>
@@ -105,24 +114,44 @@ function HeldBack({ topic }: { topic: TopicDetail }) {
 
 function SearchBar(props: { search: RequestOf<'search'>; isTail: boolean; onRepeat: () => void }) {
   const { search, isTail } = props
-  const applied = search.filter ?? ''
+  const applied = search.filter ?? search.text ?? ''
+  const appliedMode = search.filter === undefined ? 'text' : 'filter'
   const text = useSignal(applied)
-  useEffect(() => {
+  const mode = useSignal<Mode>(appliedMode)
+  useLayoutEffect(() => {
     text.value = applied
-  }, [applied])
+    if (applied !== '') mode.value = appliedMode
+  }, [applied, appliedMode])
+  // Every button acts on what the field shows, whether or not it has been submitted.
+  const typed = { filter: undefined, text: undefined, [mode.value]: text.value || undefined }
   const submit = (event: Event) => {
     event.preventDefault()
-    if (text.value === applied) props.onRepeat()
-    else navigate(hrefWith({ filter: text.value }))
+    const isSame = text.value === applied && (applied === '' || mode.value === appliedMode)
+    if (isSame) props.onRepeat()
+    else navigate(hrefWith(typed))
+  }
+  const startExport = () => {
+    setQuery(typed)
+    openDialog(<ExportDialog search={{ ...search, ...typed }} />)
   }
   return (
     <form class="row search-bar" onSubmit={submit}>
+      <select
+        aria-label="Search mode"
+        value={mode.value}
+        onChange={(event) => {
+          mode.value = event.currentTarget.value as Mode
+        }}
+      >
+        <option value="text">Plain text</option>
+        <option value="filter">Expression</option>
+      </select>
       <label class="search-box">
         <Icon name="search" />
         <input
           class="mono"
           aria-label="Search records"
-          placeholder={'Any text, or an expression: key = "u-17" and value.amount > 100'}
+          placeholder={PLACEHOLDERS[mode.value]}
           spellcheck={false}
           value={text.value}
           data-search
@@ -134,11 +163,11 @@ function SearchBar(props: { search: RequestOf<'search'>; isTail: boolean; onRepe
       </label>
       <IconButton icon="info" label="Search syntax" onClick={() => openDialog(<Syntax />)} />
       <button type="submit">{text.value === '' && applied === '' ? 'Refresh' : 'Search'}</button>
-      <button type="button" onClick={() => setQuery({ tail: isTail ? undefined : true })}>
+      <button type="button" onClick={() => setQuery({ ...typed, tail: isTail ? undefined : true })}>
         <Icon name={isTail ? 'close' : 'play'} />
         {isTail ? 'Stop the tail' : 'Live tail'}
       </button>
-      <button type="button" onClick={() => openDialog(<Export search={search} />)}>
+      <button type="button" onClick={startExport}>
         <Icon name="download" />
         Export
       </button>
@@ -222,35 +251,7 @@ function QueryNumber({ label, name }: { label: string; name: string }) {
   )
 }
 
-function Export({ search }: { search: RequestOf<'search'> }) {
-  const limit = useSignal('10000')
-  const limits = ['100', '10000', '1000000'].map((value) => [value, count(value)] as const)
-  const { url } = encode('exportRecords', { ...search, limit: Number(limit.value) })
-  return (
-    <Dialog title="Export records">
-      <div class="dialog-body">
-        <p>
-          The file has one JSON line for each record that the current search selects, with the
-          original bytes. Each partition is in log order.
-        </p>
-        <p class="muted">
-          If there are more than the maximum, the file has the{' '}
-          {(search.from ?? 'newest') === 'newest' ? 'newest' : 'first'} {count(limit.value)}.
-          {search.filter !== undefined && ' It lacks any records that the search cannot examine.'}
-        </p>
-        <Choice label="Maximum number of records" value={limit} options={limits} />
-        <footer>
-          <a class="button primary" href={url} download onClick={closeDialog}>
-            Download
-          </a>
-        </footer>
-      </div>
-    </Dialog>
-  )
-}
-
 const EXAMPLES = {
-  'Plain text': 'timeout',
   'An exact key': 'key = "u-17"',
   'A field': 'value.amount > 100',
   'A substring': 'value.customer.email contains "@example"',
@@ -265,7 +266,7 @@ function Syntax() {
     <code key={0}>{text}</code>,
   ])
   return (
-    <Dialog title="Search syntax">
+    <Dialog title="Expressions">
       <div class="dialog-body">
         <Facts of={Object.fromEntries(examples)} />
         <p class="muted">

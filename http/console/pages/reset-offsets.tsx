@@ -2,7 +2,7 @@
 import { useSignal } from '@preact/signals'
 import type { GroupDetail, OffsetReset } from '../../api/groups.ts'
 import type { RequestOf } from '../../api/routes.ts'
-import { count, plural } from '../format.ts'
+import { count, plural, ungrouped } from '../format.ts'
 import { ChangeDialog } from '../ui/change.tsx'
 import { Choice, Field, type Options, TimeField } from '../ui/form.tsx'
 import { type Column, Table } from '../ui/table.tsx'
@@ -49,7 +49,11 @@ export function ResetOffsets({ group }: { group: GroupDetail }) {
   const timeMs = useSignal<number | undefined>(undefined)
   const isNumeric = to.value === 'offset' || to.value === 'shift'
   const isTimed = to.value === 'timestamp'
-  const value = isNumeric ? number.value.trim() : isTimed ? String(timeMs.value ?? '') : undefined
+  const value = isNumeric
+    ? ungrouped(number.value)
+    : isTimed
+      ? String(timeMs.value ?? '')
+      : undefined
   const chosen = topic.value === '' ? [] : partitions.value.split(/[ ,]+/).filter(Boolean)
   const request = {
     group: group.group,

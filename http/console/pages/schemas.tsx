@@ -11,7 +11,7 @@ import { Select } from '../ui/form.tsx'
 import { Card, Empty, Facts, Page } from '../ui/layout.tsx'
 import { EmptyList, Freshness, Loaded, LoadedList, paging } from '../ui/resource.tsx'
 import { type Column, FilterBox } from '../ui/table.tsx'
-import { Badge, Command, CopyButton, Text, Time, TopicLink } from '../ui/text.tsx'
+import { Badge, CopyButton, Example, Text, Time, TopicLink } from '../ui/text.tsx'
 
 const POLL_MS = 5000
 const FORMATS: Readonly<Record<string, string>> = {
@@ -50,7 +50,7 @@ export function SubjectsPage() {
           Serializers register their schemas with nodes that have schema.registry.address. You can
           also register a file:
         </p>
-        <Command text="odradek schema register orders-value order.avsc" />
+        <Example of="odradek schema register orders-value order.avsc" />
       </Empty>
     </EmptyList>
   )

@@ -11,6 +11,9 @@ import { Card, Empty, Page, Tabs } from '../ui/layout.tsx'
 import { Freshness, Loaded } from '../ui/resource.tsx'
 import { Badge, Text, Time } from '../ui/text.tsx'
 
+/** The nodes of a cluster do not start at the same instant. */
+const START_SPREAD_MS = 2000
+
 const CATEGORIES: Readonly<Record<TimelineCategory, string>> = {
   election: 'Elections',
   isr: 'ISR changes',
@@ -62,7 +65,7 @@ function olderThan(events: readonly TimelineEvent[]): number {
 }
 
 function Events({ timeline }: { timeline: Timeline }) {
-  const { events, hasMore, sinceMs } = timeline
+  const { events, hasMore, sinceMs, completeSinceMs } = timeline
   return (
     <Card isFlush>
       {events.length === 0 && <Empty icon="timeline" title="No events match" />}
@@ -93,7 +96,14 @@ function Events({ timeline }: { timeline: Timeline }) {
       </ol>
       <div class="pager">
         <span>
-          The history begins at <Time ms={sinceMs} />.
+          The history begins at <Time ms={sinceMs} />.{' '}
+          {completeSinceMs === null && 'It lacks the events of the nodes that did not respond.'}
+          {completeSinceMs !== null && completeSinceMs - sinceMs > START_SPREAD_MS && (
+            <>
+              It is incomplete before <Time ms={completeSinceMs} />, because a node has restarted or
+              has dropped its oldest events.
+            </>
+          )}
         </span>
         {hasMore && (
           <a class="button" href={hrefWith({ before: olderThan(events) })}>

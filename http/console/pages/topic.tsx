@@ -2,7 +2,18 @@
 import { useSignal } from '@preact/signals'
 import type { PartitionDetail, Setting, TopicDetail } from '../../api/cluster.ts'
 import { useResource } from '../api/hooks.ts'
-import { byteRate, bytes, compact, count, duration, plural, rate, UNKNOWN } from '../format.ts'
+import {
+  byteRate,
+  bytes,
+  compact,
+  count,
+  duration,
+  parseNumber,
+  plural,
+  rate,
+  UNKNOWN,
+  ungrouped,
+} from '../format.ts'
 import { navigate, route } from '../location.ts'
 import { href } from '../route.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
@@ -162,16 +173,16 @@ function PartitionsTab({ topic }: { topic: TopicDetail }) {
 
 function AddPartitions({ topic }: { topic: TopicDetail }) {
   const total = useSignal(String(topic.partitionCount + 1))
-  const request = { topic: topic.name, partitionCount: Number(total.value) }
+  const request = { topic: topic.name, partitionCount: parseNumber(total.value)! }
   return (
     <ChangeDialog
       title={`Add partitions to ${topic.name}`}
       verb="Add"
       route="growTopic"
-      request={total.value === '' ? undefined : request}
+      request={total.value.trim() === '' ? undefined : request}
       isDestructive
     >
-      <Field label="New total" type="number" value={total} />
+      <Field label="New total" value={total} />
       <p>
         Partitions cannot be removed again. Many keys will map to another partition, so their new
         records may be consumed before their old ones.
@@ -279,7 +290,7 @@ function valueText(name: string, value: string | null) {
 function EditSetting({ topic, setting }: { topic: string; setting: Setting }) {
   const { name } = setting
   const text = useSignal(setting.value ?? '')
-  const value = text.value === '' ? null : text.value
+  const value = ungrouped(text.value) || null
   return (
     <ChangeDialog
       title={`Change ${name}`}

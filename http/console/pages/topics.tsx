@@ -2,7 +2,7 @@
 import { useSignal } from '@preact/signals'
 import type { TopicSummary } from '../../api/cluster.ts'
 import { useResource } from '../api/hooks.ts'
-import { bytes, compact, count } from '../format.ts'
+import { bytes, compact, count, parseNumber, ungrouped } from '../format.ts'
 import { navigate, route } from '../location.ts'
 import { href } from '../route.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
@@ -92,14 +92,13 @@ function CreateTopic() {
   const partitions = useSignal('')
   const replicas = useSignal('')
   const settings = useSignal('')
-  const numberOf = (text: string) => (text === '' ? undefined : Number(text))
   const request = {
     topic: name.value.trim(),
-    partitionCount: numberOf(partitions.value),
-    replicationFactor: numberOf(replicas.value),
+    partitionCount: parseNumber(partitions.value),
+    replicationFactor: parseNumber(replicas.value),
     settings: pairsOf(settings.value).map(({ name, value }) => ({
       name,
-      value: value?.trim() ?? '',
+      value: ungrouped(value ?? ''),
     })),
   }
   return (
@@ -112,8 +111,8 @@ function CreateTopic() {
     >
       <Field label="Name" value={name} />
       <div class="fields">
-        <Field label="Partitions" type="number" value={partitions} placeholder="Default" />
-        <Field label="Replication factor" type="number" value={replicas} placeholder="Default" />
+        <Field label="Partitions" value={partitions} placeholder="Default" />
+        <Field label="Replication factor" value={replicas} placeholder="Default" />
       </div>
       <Field
         label="Settings"

@@ -129,7 +129,7 @@ export function TransactionsPage() {
   )
   return (
     <Page hasTotals title="Transactions" actions={<Freshness of={transactions} />}>
-      <FindingsAbout matches={({ kind }) => kind.includes('transaction')} />
+      <FindingsAbout matches={({ kind }) => /transaction|last-stable-offset/.test(kind)} />
       <div class="toolbar">
         <FilterBox label="Filter transactions" />
       </div>

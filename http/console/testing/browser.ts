@@ -1,6 +1,6 @@
 /** Drives Chromium, and collects everything that must fail a test. */
 import assert from 'node:assert/strict'
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import axe from 'axe-core'
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
 
@@ -64,8 +64,8 @@ export class Tab {
   }
 
   /** Waits until the text is visible. */
-  async sees(text: string | RegExp): Promise<void> {
-    await this.page.getByText(text).filter({ visible: true }).first().waitFor()
+  async sees(text: string | RegExp, timeout = TIMEOUT_MS): Promise<void> {
+    await this.page.getByText(text).filter({ visible: true }).first().waitFor({ timeout })
   }
 
   /** Waits until a row contains all the texts. */
@@ -105,6 +105,30 @@ export class Tab {
     await this.page.getByLabel(label, { exact: true }).last().selectOption(option)
   }
 
+  async search(mode: 'text' | 'filter', wanted: string): Promise<void> {
+    await this.choose('Search mode', mode)
+    await this.fill('Search records', wanted)
+    await this.page.keyboard.press('Enter')
+  }
+
+  /** Exports what the search field selects, and returns the name and the lines of the file. */
+  async export(): Promise<{ name: string; lines: string[] }> {
+    await this.press('Export')
+    const [file] = await Promise.all([this.page.waitForEvent('download'), this.press('Download')])
+    const lines = readFileSync(await file.path(), 'utf8')
+      .split('\n')
+      .slice(0, -1)
+    return { name: file.suggestedFilename(), lines }
+  }
+
+  /** A headless browser never hides a tab by itself. */
+  async setHidden(isHidden: boolean): Promise<void> {
+    await this.page.evaluate((value) => {
+      Object.defineProperty(document, 'hidden', { value, configurable: true })
+      document.dispatchEvent(new Event('visibilitychange'))
+    }, isHidden)
+  }
+
   /** Allows a console error. Chromium logs one for every response with an error status. */
   expect(problem: RegExp): void {
     this.#expected.push(problem)
@@ -122,6 +146,19 @@ export class Tab {
       .filter(({ impact }) => impact === 'serious' || impact === 'critical')
       .map(({ id, nodes }) => `${id}: ${nodes[0]!.html} ${nodes[0]!.failureSummary}`)
     assert.deepEqual(found, [], `${this.page.url()}\n${found.join('\n')}`)
+  }
+
+  /** Runs a test and closes the tab. The error of a failure has the text of the page. */
+  async run(body: () => Promise<void>): Promise<void> {
+    try {
+      await body()
+    } catch (error) {
+      const text = await this.textOf('dialog[open], .toasts, main')
+      await this.page.context().close()
+      const shown = `${text.slice(0, 1200)}\n…\n${text.slice(1200).slice(-800)}`
+      throw new Error(`The page shows:\n${shown}`, { cause: error })
+    }
+    await this.close()
   }
 
   /** Closes the tab, and fails if anything unexpected has happened in it. */

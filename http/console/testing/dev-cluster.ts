@@ -26,11 +26,18 @@ export interface DevNode {
   readonly url: string
 }
 
+/** Runs a line that the console has printed, in a shell and with nothing added. */
+export async function paste(line: string): Promise<void> {
+  const script = `odradek() { "$NODE" "$PROGRAM" "$@"; }; ${line}`
+  const env = { NODE: process.execPath, PROGRAM: TESTED_PROGRAM }
+  await promisify(execFile)('/bin/sh', ['-c', script], { env })
+}
+
 export class DevCluster {
   readonly #folder = mkdtempSync(join(tmpdir(), 'odradek-console-'))
   #child: ChildProcess | undefined
   /** The client properties that `--secure` writes. */
-  #clientFile: string | undefined
+  clientFile: string | undefined
   output = ''
   nodes: readonly DevNode[] = []
 
@@ -40,7 +47,7 @@ export class DevCluster {
 
   /** The super user of a cluster that was started with `--secure`. */
   get credentials(): { username: string; password: string } {
-    const properties = readFileSync(this.#clientFile!, 'utf8')
+    const properties = readFileSync(this.clientFile!, 'utf8')
     const [, username, password] = /username="(.+)" password="(.+)"/.exec(properties)!
     return { username: username!, password: password! }
   }
@@ -81,7 +88,7 @@ export class DevCluster {
       if (attempt === START_ATTEMPTS || !this.output.includes('in use'))
         throw new Error(this.output)
     }
-    this.#clientFile = /\/\S+client\.properties/.exec(this.output)?.[0]
+    this.clientFile = /\/\S+client\.properties/.exec(this.output)?.[0]
     this.nodes = [...this.output.matchAll(NODE_ROW)].map(([, id, pid, kafka, url]) => {
       return { id: Number(id), pid: Number(pid), kafka: kafka!, url: `${url}/` }
     })
@@ -89,7 +96,7 @@ export class DevCluster {
 
   /** Runs an `odradek` command against the cluster, and returns its output. */
   async run(words: readonly string[], input = ''): Promise<string> {
-    const security = this.#clientFile === undefined ? [] : ['--command-config', this.#clientFile]
+    const security = this.clientFile === undefined ? [] : ['--command-config', this.clientFile]
     const args = [TESTED_PROGRAM, ...words, '-b', this.brokers.join(','), ...security]
     const running = promisify(execFile)(process.execPath, args)
     running.child.stdin!.end(input)

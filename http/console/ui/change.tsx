@@ -1,11 +1,11 @@
 /**
  * The dialog for every change. It previews the request with a dry run, shows the equivalent
- * command, and applies only the request that was previewed.
+ * command, and applies only the request and the plan that were previewed.
  */
 import { useSignal } from '@preact/signals'
 import type { ComponentChildren, VNode } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
-import type { Change } from '../../api/common.ts'
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { type Change, PLAN_OUTDATED } from '../../api/common.ts'
 import type { RequestOf, ResponseOf, RouteName } from '../../api/routes.ts'
 import { call, NO_RESPONSE, type RequestError, requestErrorOf } from '../api/client.ts'
 import { refresh } from '../api/hooks.ts'
@@ -15,7 +15,8 @@ import { closeDialog, Dialog, openDialog, toast } from './dialog.tsx'
 import { Field } from './form.tsx'
 import { Icon, type IconName } from './icon.tsx'
 import { Notice } from './layout.tsx'
-import { Failure } from './resource.tsx'
+import { reportChange } from './outcomes.ts'
+import { Failure, sentence } from './resource.tsx'
 import { Command, Text } from './text.tsx'
 
 const PREVIEW_DELAY_MS = 250
@@ -34,90 +35,142 @@ interface ChangeDialogProps<N extends ChangeRoute> {
   readonly details?: (result: ResponseOf<N>) => ComponentChildren
   /** Returns why the previewed change cannot be applied, or why the applied one is incomplete. */
   readonly problemOf?: (result: ResponseOf<N>) => string | null | undefined
+  /** Returns a link to the result of the applied change. */
+  readonly hrefOf?: (result: ResponseOf<N>) => string
+  /** Not called if the user has closed the dialog meanwhile. */
   readonly onDone?: (result: ResponseOf<N>) => void
   readonly children?: ComponentChildren
 }
 
+/** A long change is applied in steps, each of which returns the plan of the `rest`. */
+type Result = Change & { readonly plan?: unknown; readonly rest?: unknown }
+
 interface Outcome {
   /** The request that led to this outcome, as JSON. */
   readonly key: string
-  readonly result?: Change
-  readonly error?: RequestError
-  readonly wasSubmitted?: boolean
+  readonly result?: Result | undefined
+  readonly error?: RequestError | undefined
+  readonly stage: 'previewed' | 'applying' | 'submitted'
 }
 
 function useChange<N extends ChangeRoute>(props: ChangeDialogProps<N>) {
   const { route, request } = props
   const key = JSON.stringify(request) ?? ''
   const [outcome, setOutcome] = useState<Outcome | undefined>(undefined)
-  const [isBusy, setBusy] = useState(false)
-  const send = (dryRun: boolean) =>
-    call(route, { ...(request as object), dryRun } as RequestOf<N>).then(
-      (result) => ({ key, result: result as Change }),
-      (error: unknown) => ({ key, error: requestErrorOf(error) }),
+  const isOpen = useRef(true)
+  const send = (fields: object): Promise<Pick<Outcome, 'result' | 'error'>> =>
+    call(route, { ...(request as object), ...fields } as RequestOf<N>).then(
+      (result) => ({ result: result as Result }),
+      (error: unknown) => ({ error: requestErrorOf(error) }),
     )
+  useLayoutEffect(
+    () => () => {
+      isOpen.current = false
+    },
+    [],
+  )
   useEffect(() => {
     if (request === undefined) return setOutcome(undefined)
     let isWanted = true
-    const preview = () => send(true).then((next) => isWanted && setOutcome(next))
+    const preview = async () => {
+      const next = await send({ dryRun: true })
+      if (isWanted) setOutcome({ key, ...next, stage: 'previewed' })
+    }
     const timer = setTimeout(preview, outcome === undefined ? 0 : PREVIEW_DELAY_MS)
     return () => {
       isWanted = false
       clearTimeout(timer)
     }
   }, [key])
-  const apply = async () => {
-    setBusy(true)
-    const next = await send(false)
-    setBusy(false)
-    refresh()
-    if (!('result' in next) || props.problemOf?.(next.result as ResponseOf<N>)) {
-      return setOutcome({ ...next, wasSubmitted: true })
+  const apply = async (previewed: Result) => {
+    let last = previewed
+    const step = (plan: unknown) => {
+      setOutcome({ key, result: last, stage: 'applying' })
+      return send({ plan })
     }
+    let { result, error } = await step(previewed.plan)
+    while (result?.rest !== undefined && isOpen.current) {
+      last = result
+      ;({ result, error } = await step(result.rest))
+    }
+    refresh()
+    const problem = error?.message ?? props.problemOf?.(result as ResponseOf<N>)
+    if (!isOpen.current) return reportLate(props.title, result, problem, error)
+    if (error?.code === PLAN_OUTDATED) {
+      const again = await send({ dryRun: true })
+      return setOutcome({ key, error, ...again, stage: 'previewed' })
+    }
+    // After an error, the same step can be tried again.
+    const retry = { ...last, plan: last.rest ?? last.plan }
+    if (error) return setOutcome({ key, result: retry, error, stage: 'previewed' })
+    if (problem) return setOutcome({ key, result, stage: 'submitted' })
     closeDialog()
-    toast(`Done: ${next.result.summary}`)
-    props.onDone?.(next.result as ResponseOf<N>)
+    reportChange(result!, props.hrefOf?.(result as ResponseOf<N>))
+    props.onDone?.(result as ResponseOf<N>)
   }
-  return { outcome, isReady: !isBusy && outcome?.key === key, apply }
+  return { outcome, isReady: outcome?.key === key && outcome.stage === 'previewed', apply }
+}
+
+const MAY_BE_APPLIED = 'The change may have been applied. Check before you try again.'
+
+/** Reports a response that has arrived after its dialog was closed. */
+function reportLate(title: string, result?: Result, problem?: string | null, error?: RequestError) {
+  if (error?.code === NO_RESPONSE) toast(`${title}: ${MAY_BE_APPLIED}`, { tone: 'warn' })
+  else if (problem) toast(`Failed: ${title}. ${sentence(problem)}`, { tone: 'bad' })
+  else if (result!.rest !== undefined) toast(`Stopped: ${result!.summary}`, { tone: 'warn' })
+  else reportChange(result!)
+}
+
+/** A request that has been sent cannot be cancelled, but a change in steps can be stopped. */
+function closingLabel(outcome: Outcome | undefined): string {
+  if (outcome === undefined || outcome.stage === 'previewed') return 'Cancel'
+  return outcome.stage === 'applying' && outcome.result?.rest ? 'Stop' : 'Close'
 }
 
 export function ChangeDialog<N extends ChangeRoute>(props: ChangeDialogProps<N>) {
   const { confirmName, details } = props
   const { outcome, isReady, apply } = useChange(props)
   const typed = useSignal('')
-  const { result, error, wasSubmitted } = outcome ?? {}
+  const { result, error, stage } = outcome ?? {}
+  const isApplying = stage === 'applying'
   const problem = result && props.problemOf?.(result as ResponseOf<N>)
   // A name with invisible characters cannot be typed, so they are left out.
   const expected = confirmName?.replace(/[\p{Cc}\p{Cf}]/gu, '')
   const isConfirmed = expected === undefined || [expected, confirmName].includes(typed.value)
-  const canApply = isReady && isConfirmed && !problem && (result !== undefined || wasSubmitted)
+  const canApply = isReady && isConfirmed && !problem && result !== undefined
   const submit = (event: Event) => {
     event.preventDefault()
-    if (canApply) void apply()
+    if (canApply) void apply(result)
   }
   return (
     <Dialog title={props.title}>
       <form class="dialog-body" onSubmit={submit}>
-        {props.children}
-        {error && <Failure error={error} />}
-        {wasSubmitted && error?.code === NO_RESPONSE && (
-          <p>The change may have been applied. Check before you try again.</p>
-        )}
-        {result && (
-          <div class="stack" aria-live="polite">
-            <Notice tone={problem ? 'bad' : props.isDestructive ? 'warn' : 'info'}>
-              <Text value={problem || result.summary} />
-            </Notice>
-            {details?.(result as ResponseOf<N>)}
-            {result.command !== '' && <Command text={result.command} />}
-          </div>
-        )}
-        {expected !== undefined && (
-          <Field label={`Type ${visible(expected)} to confirm`} value={typed} />
+        <fieldset disabled={isApplying}>
+          {props.children}
+          {error && <Failure error={error} />}
+          {result && error?.code === NO_RESPONSE && <p>{MAY_BE_APPLIED}</p>}
+          {result && (
+            <div class="stack" aria-live="polite">
+              <Notice tone={problem ? 'bad' : props.isDestructive ? 'warn' : 'info'}>
+                <Text value={problem || result.summary} />
+              </Notice>
+              {details?.(result as ResponseOf<N>)}
+              {result.command !== '' && <Command text={result.command} />}
+            </div>
+          )}
+          {expected !== undefined && (
+            <Field label={`Type ${visible(expected)} to confirm`} value={typed} />
+          )}
+        </fieldset>
+        {isApplying && (
+          <p role="status">
+            The request has been sent, and cannot be cancelled. Its outcome is reported even if you
+            close this dialog.
+          </p>
         )}
         <footer>
           <button type="button" onClick={closeDialog}>
-            Cancel
+            {closingLabel(outcome)}
           </button>
           <button
             type="submit"

@@ -1,4 +1,4 @@
-/** Modal dialogs and the toast. The native element traps the focus and closes on Escape. */
+/** Modal dialogs and toasts. The native element traps the focus and closes on Escape. */
 import { signal } from '@preact/signals'
 import type { ComponentChildren, VNode } from 'preact'
 import { useLayoutEffect, useRef } from 'preact/hooks'
@@ -6,15 +6,22 @@ import { Icon, IconButton } from './icon.tsx'
 import { Text } from './text.tsx'
 
 const TOAST_MS = 6000
+const TOASTS_MAX = 4
 
 interface ToastOptions {
   /** Links to the result of the action. */
-  readonly href?: string
-  readonly isFailure?: boolean
+  readonly href?: string | undefined
+  readonly tone?: 'good' | 'info' | 'warn' | 'bad'
+  /** Keeps the toast until it is dismissed. That is the default for a warning or a failure. */
+  readonly stays?: boolean
 }
 
+type Toast = ToastOptions & { readonly text: string }
+
 const current = signal<VNode | undefined>()
-const message = signal<(ToastOptions & { text: string }) | undefined>()
+const toasts = signal<readonly Toast[]>([])
+/** The open dialogs. The last one is on top. */
+const layers = signal<readonly object[]>([])
 
 export function openDialog(dialog: VNode): void {
   current.value = dialog
@@ -24,29 +31,46 @@ export function closeDialog(): void {
   current.value = undefined
 }
 
+function dismiss(shown: Toast): void {
+  toasts.value = toasts.value.filter((one) => one !== shown)
+}
+
 /** Reports the outcome of an action. */
 export function toast(text: string, options: ToastOptions = {}): void {
-  const shown = { text, ...options }
-  message.value = shown
-  setTimeout(() => {
-    if (message.value === shown) message.value = undefined
-  }, TOAST_MS)
+  const { tone = 'good', stays = tone === 'warn' || tone === 'bad' } = options
+  const shown = { ...options, text, tone, stays }
+  toasts.value = [...toasts.value.filter((one) => one.stays), shown].slice(-TOASTS_MAX)
+  if (!stays) setTimeout(() => dismiss(shown), TOAST_MS)
+}
+
+/** A modal dialog covers and disables all else, so the top one renders the toasts. */
+function Toasts({ layer }: { layer?: object }) {
+  const shown = layers.value.at(-1) === layer ? toasts.value : []
+  return (
+    <div class="toasts" role="status">
+      {shown.map((one) => (
+        <div class="toast">
+          <Icon name={one.tone!} />
+          <Text value={one.text} />
+          {one.href && <a href={one.href}>View</a>}
+          {one.stays && <IconButton icon="close" label="Dismiss" onClick={() => dismiss(one)} />}
+        </div>
+      ))}
+    </div>
+  )
 }
 
 export function Overlays() {
-  const shown = message.value
+  useLayoutEffect(
+    () => () => {
+      toasts.value = []
+    },
+    [],
+  )
   return (
     <>
       {current.value}
-      <div role="status">
-        {shown && (
-          <div class="toast">
-            <Icon name={shown.isFailure ? 'bad' : 'good'} />
-            <Text value={shown.text} />
-            {shown.href && <a href={shown.href}>View</a>}
-          </div>
-        )}
-      </div>
+      <Toasts />
     </>
   )
 }
@@ -65,7 +89,11 @@ export function Dialog({ title, children, onClose = closeDialog, ...rest }: Dial
     const dialog = element.current!
     dialog.showModal()
     dialog.querySelector<HTMLElement>('form :is(input, select, textarea)')?.focus()
-    return () => dialog.close() // returns the focus to the element that had it
+    layers.value = [...layers.value, element]
+    return () => {
+      layers.value = layers.value.filter((one) => one !== element)
+      dialog.close() // returns the focus to the element that had it
+    }
   }, [])
   return (
     <dialog ref={element} class={rest.class} aria-label={title} onCancel={onClose}>
@@ -76,6 +104,7 @@ export function Dialog({ title, children, onClose = closeDialog, ...rest }: Dial
         <IconButton icon="close" label="Close" onClick={onClose} />
       </header>
       {children}
+      <Toasts layer={element} />
     </dialog>
   )
 }

@@ -5,12 +5,12 @@ import { groupBy } from '../../../base/group-by.ts'
 import type { Finding, Findings, Severity } from '../../api/diagnosis.ts'
 import type { RequestOf } from '../../api/routes.ts'
 import { type Resource, useResource } from '../api/hooks.ts'
-import { duration } from '../format.ts'
+import { duration, withConnection } from '../format.ts'
 import { href } from '../route.ts'
 import { SubjectLinks } from './cluster.tsx'
 import { Icon } from './icon.tsx'
 import { Facts } from './layout.tsx'
-import { Badge, Text } from './text.tsx'
+import { Badge, connectionOptions, Text, withOwnFile } from './text.tsx'
 
 export const SEVERITY_TONES = {
   critical: 'bad',
@@ -157,11 +157,15 @@ function FindingItem({ finding }: { finding: Finding }) {
   )
 }
 
-/** Renders the parts of a sentence that are between backticks as code. */
+/** Renders the parts between backticks as code, and completes the commands among them. */
 export function Prose({ text }: { text: string }) {
   const parts = text.split(/`([^`]+)`/).map((part, at) => {
-    const content = <Text value={part} />
-    return at % 2 === 0 ? content : <code>{content}</code>
+    if (at % 2 === 0) return <Text value={part} />
+    return (
+      <code>
+        <Text value={withOwnFile(withConnection(part, connectionOptions.value))} />
+      </code>
+    )
   })
   return <>{parts}</>
 }

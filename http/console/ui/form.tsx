@@ -1,13 +1,15 @@
 /** Labelled form fields, each bound to a signal. */
-import type { Signal } from '@preact/signals'
+import { type Signal, useSignal } from '@preact/signals'
 import { useId, useLayoutEffect, useRef } from 'preact/hooks'
 import { dateTime, parseDateTime, visible } from '../format.ts'
+import { route } from '../location.ts'
 import { isUtc } from '../preferences.ts'
 
 interface FieldProps {
   readonly label: string
   readonly value: Signal<string>
-  readonly type?: 'text' | 'password' | 'number' | 'datetime-local' | 'lines'
+  /** A number is text too, because a number input rejects `1,000`. See `parseNumber`. */
+  readonly type?: 'text' | 'password' | 'lines'
   readonly hint?: string | undefined
   readonly rows?: number
   readonly placeholder?: string
@@ -37,11 +39,21 @@ export function Field({ label, value, type = 'text', hint, ...rest }: FieldProps
       {type === 'lines' ? (
         <textarea {...shared} rows={rest.rows ?? 3} />
       ) : (
-        <input {...shared} type={type as 'text'} step={1} />
+        <input {...shared} type={type as 'text'} />
       )}
       {hint !== undefined && <small id={`${id}-hint`}>{hint}</small>}
     </div>
   )
+}
+
+/** The text of a field that starts again from the URL whenever that changes. */
+export function useQueryField(name: string, fallback = ''): Signal<string> {
+  const { query } = route.value
+  const text = useSignal(query[name] ?? fallback)
+  useLayoutEffect(() => {
+    text.value = query[name] ?? fallback
+  }, [JSON.stringify(query)])
+  return text
 }
 
 export type Options<T extends string> = readonly (T | readonly [value: T, label: string])[]
@@ -87,7 +99,7 @@ export function pairsOf(text: string): { name: string; value: string | null }[] 
   const lines = text.split('\n').filter((line) => line.trim() !== '')
   return lines.map((line) => {
     const [name = '', ...rest] = line.split('=')
-    return { name: name.trim(), value: rest.length === 0 ? null : rest.join('=') }
+    return { name: name.trim(), value: rest.length === 0 ? null : rest.join('=').trim() }
   })
 }
 

@@ -23,12 +23,16 @@ export function sentence(text: string): string {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.!?]$/.test(text) ? '' : '.'}`
 }
 
+/** The messages of Kafka's errors already start with their code. */
+const showsCode = ({ code, message }: RequestError) =>
+  code !== NO_RESPONSE && !message.includes(code)
+
 export function Failure({ error }: { error: RequestError }) {
   const isDenied = error.status === 403
   return (
     <Notice tone={isDenied ? 'warn' : 'bad'}>
       <Text value={sentence(error.message)} />{' '}
-      {error.code !== NO_RESPONSE && <code class="muted">{error.code}</code>}
+      {showsCode(error) && <code class="muted">{error.code}</code>}
     </Notice>
   )
 }
@@ -42,7 +46,7 @@ function FailedPage({ error }: { error: RequestError }) {
         <p>
           <Text value={sentence(error.message)} />
         </p>
-        {error.code !== NO_RESPONSE && <code>{error.code}</code>}
+        {showsCode(error) && <code>{error.code}</code>}
         {isDenied && <a href={href(['access'])}>Find out which ACL decides this</a>}
       </Empty>
     </Card>
@@ -108,14 +112,18 @@ function Unreachable({ nodes }: { nodes: readonly number[] }) {
   )
 }
 
+/** Whether the data is recent enough to act on. A stalled node causes no error at first. */
+export function isLive({ error, receivedAtMs = 0 }: Resource<unknown>): boolean {
+  return error === undefined && nowMs.value - receivedAtMs < FRESH_MS
+}
+
 /** Shows the age of the data on a page. */
 export function Freshness({ of }: { of: Resource<unknown> }) {
   if (of.receivedAtMs === undefined) return null
   const ageMs = Math.max(1000, nowMs.value - of.receivedAtMs)
-  const isLive = of.error === undefined && ageMs < FRESH_MS
   return (
-    <span class={`freshness ${isLive ? 'good' : 'warn'}`}>
-      {isLive ? 'Live · ' : 'Updated '}
+    <span class={`freshness ${isLive(of) ? 'good' : 'warn'}`}>
+      {isLive(of) ? 'Live · ' : 'Updated '}
       {duration(ageMs)} ago
     </span>
   )

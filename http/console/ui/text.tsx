@@ -2,9 +2,11 @@
 import { signal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
+import { commandOf } from '../../../base/shell-command.ts'
+import { CLIENT_FILE } from '../../api/common.ts'
 import { escapeOf, splitInvisible } from '../../api/display.ts'
 import { dateTime, duration, UNKNOWN } from '../format.ts'
-import { isUtc } from '../preferences.ts'
+import { clientFile, isUtc } from '../preferences.ts'
 import { href } from '../route.ts'
 import { IconButton } from './icon.tsx'
 
@@ -106,13 +108,49 @@ export function CopyButton({ text, label }: { text: string; label: string }) {
   return <IconButton icon={isCopied ? 'check' : 'copy'} label={label} onClick={copy} />
 }
 
-export function Command({ text }: { text: string }) {
+const CLIENT_FILE_OPTION = ` --command-config ${CLIENT_FILE}`
+
+/** The options with which a command reaches this cluster. The shell loads them for all pages. */
+export const connectionOptions = signal<readonly string[]>([])
+
+/** Puts the user's own client properties file into a command. */
+export function withOwnFile(command: string): string {
+  const file = (clientFile.value ?? CLIENT_FILE).trim()
+  const option = file === '' ? '' : ` ${commandOf('--command-config', [file])}`
+  // A shell expands the tilde only outside quotation marks.
+  return command.replaceAll(CLIENT_FILE_OPTION, () => option.replace(" '~/", " ~/'"))
+}
+
+/** Only the user knows where the credentials for a secured cluster are, so the browser asks. */
+export function Command({ text: given }: { text: string }) {
+  const text = withOwnFile(given)
   return (
-    <div class="command">
-      <code>
-        <Text value={text} isMultiline />
-      </code>
-      <CopyButton text={text} label="Copy the command" />
-    </div>
+    <>
+      <div class="command">
+        <code>
+          <Text value={text} isMultiline />
+        </code>
+        <CopyButton text={text} label="Copy the command" />
+      </div>
+      {given.includes(CLIENT_FILE_OPTION) && (
+        <label class="field">
+          <span>Your client properties file</span>
+          <input
+            value={clientFile.value ?? CLIENT_FILE}
+            placeholder="The one in ODRADEK_COMMAND_CONFIG"
+            spellcheck={false}
+            onKeyDown={(event) => event.key === 'Enter' && event.preventDefault()}
+            onInput={(event) => {
+              clientFile.value = event.currentTarget.value
+            }}
+          />
+        </label>
+      )}
+    </>
   )
+}
+
+/** A command that the console composes itself, with the options that reach this cluster. */
+export function Example({ of }: { of: string }) {
+  return <Command text={commandOf(of, [], connectionOptions.value)} />
 }

@@ -1,0 +1,164 @@
+/** Finds the dead letters of a share group that have been neither replayed nor discarded. */
+
+import { groupBy } from '../../base/group-by.ts'
+import { counted } from '../../base/units.ts'
+import { lookUpRanges } from '../../libraries/client/admin/offset-lookup.ts'
+import { ReplayMarks } from '../../libraries/client/admin/replay.ts'
+import { isLetterOf } from '../../libraries/client/admin/verify-letters.ts'
+import { originOf } from '../../libraries/client/dead-letters.ts'
+import type { LetterRange } from '../api/groups.ts'
+import { adminRequests } from '../cluster/admin-requests.ts'
+import { deadLetterTopicOf } from '../cluster/group-queries.ts'
+import { findGroup } from '../cluster/groups.ts'
+import type { UserCluster } from '../cluster/user-cluster.ts'
+import { HttpError } from '../server/errors.ts'
+import type { ApiContext } from '../server/handlers.ts'
+import type { RecordReader } from './record-reader.ts'
+
+/** Beyond these limits, every record of a dead-letter partition counts as a failed job. */
+const SCANNED = { matchesMax: 10_000, bytesMax: 16 * 1024 * 1024, durationMsMax: 30_000 }
+
+export interface CountedRange {
+  readonly range: LetterRange
+  readonly count: number
+  /** False if the count includes records that were not read, which may be of other queues. */
+  readonly isExact: boolean
+}
+
+export class PendingLetters {
+  readonly #reader: RecordReader
+  readonly #context: ApiContext
+  readonly #group: string
+
+  constructor(reader: RecordReader, context: ApiContext, group: string) {
+    this.#reader = reader
+    this.#context = context
+    this.#group = group
+  }
+
+  marksOf(range: Pick<LetterRange, 'queue' | 'topic' | 'partition'>): ReplayMarks {
+    const source = { topic: range.queue, group: this.#group }
+    return new ReplayMarks(adminRequests(this.#context.cluster), range, source)
+  }
+
+  /** Returns null if the group has no dead-letter topic, or the user may not know the progress. */
+  async ranges(onlyTopic?: string): Promise<LetterRange[] | null> {
+    const { cluster } = this.#context
+    const ranges: LetterRange[] = []
+    let hasTopic = false
+    for (const queue of (await findGroup(cluster, this.#group)).topics) {
+      const topic = deadLetterTopicOf(cluster.node, this.#group, cluster.permissions, queue)
+      if (topic === null || topic !== (onlyTopic ?? topic)) continue
+      hasTopic = true
+      if (!cluster.image.topics.has(topic)) continue
+      for (const { partition, earliest, latest } of await lookUpRanges(
+        adminRequests(cluster),
+        topic,
+      )) {
+        const marks = this.marksOf({ queue, topic, partition })
+        if (!cluster.permissions.allows('describe', 'group', marks.groupId)) return null
+        const from = Math.max(earliest, (await marks.read()).offset)
+        if (from >= latest) continue
+        ranges.push({ queue, topic, partition, fromOffset: `${from}`, toOffset: `${latest}` })
+      }
+    }
+    return hasTopic ? ranges : null
+  }
+
+  /** Like `ranges`, but throws HttpError instead of returning null. */
+  async expectRanges(onlyTopic?: string): Promise<LetterRange[]> {
+    const ranges = await this.ranges(onlyTopic)
+    if (ranges !== null) return ranges
+    const message =
+      `Group ${this.#group} has no dead-letter topic, ` +
+      "or you may not describe that topic or the group's replay groups"
+    throw new HttpError(404, 'NOT_FOUND', message)
+  }
+
+  /** Returns the offsets of the first letters of a range, and the offset at which to continue. */
+  async first(range: LetterRange, countMax: number, recordsMax = SCANNED.matchesMax) {
+    const { queue, topic, partition, fromOffset: offset } = range
+    const progress = await this.marksOf(range).read()
+    const offsets: number[] = []
+    const end = Number(range.toOffset)
+    let next = Number(offset)
+    const request = { topic, partitions: [partition], from: 'offset', offset } as const
+    const { cursor, failures } = await this.#reader.read(request, this.#context, {
+      ...SCANNED,
+      matchesMax: Math.min(recordsMax, Math.max(1, end - next)),
+      form: 'raw',
+      deliver: async (matches) => {
+        for (const { raw } of matches) {
+          if (offsets.length === countMax) return
+          next = raw!.offset + 1
+          const isOwn = isLetterOf(originOf(raw!), { queue, group: this.#group })
+          if (isOwn && raw!.offset < end && !progress.has(raw!.offset)) offsets.push(raw!.offset)
+        }
+      },
+    })
+    if (failures[0] !== undefined) throw new HttpError(503, failures[0].code, failures[0].error)
+    const isExhausted = cursor === null && offsets.length < countMax
+    return { offsets, progress, next: isExhausted ? end : Math.min(next, end) }
+  }
+
+  /**
+   * Counts the letters, and shortens the ranges to the first `limit` of them. Other queues may use
+   * the same topic, so only a user who may read it gets an exact count.
+   */
+  async count(ranges: readonly LetterRange[], limit = Infinity): Promise<CountedRange[]> {
+    const results: CountedRange[] = []
+    for (const range of ranges) {
+      const left = limit - totalOf(results)
+      if (left <= 0) break
+      const { offsets, next, progress } = this.#context.cluster.permissions.allows(
+        'read',
+        'topic',
+        range.topic,
+      )
+        ? await this.first(range, left)
+        : {
+            offsets: [],
+            next: Number(range.fromOffset),
+            progress: await this.marksOf(range).read(),
+          }
+      const end = limit === Infinity ? Number(range.toOffset) : next
+      const unread = progress.countOthers(next, end)
+      const count = offsets.length + unread
+      if (count > 0)
+        results.push({ range: { ...range, toOffset: `${end}` }, count, isExact: unread === 0 })
+    }
+    return results
+  }
+}
+
+export const totalOf = (ranges: readonly CountedRange[]): number =>
+  ranges.reduce((sum, { count }) => sum + count, 0)
+
+const isExact = (ranges: readonly CountedRange[]) => ranges.every((one) => one.isExact)
+
+const byQueue = (ranges: readonly CountedRange[]) => [
+  ...groupBy(ranges, ({ range }) => range.queue),
+]
+
+/** Returns a text such as `2 failed jobs of queue a and up to 5 failed jobs of queue b`. */
+export function lettersText(ranges: readonly CountedRange[]): string {
+  const parts = byQueue(ranges).map(([queue, own]) => {
+    return `${isExact(own) ? '' : 'up to '}${counted(totalOf(own), 'failed job')} of queue ${queue}`
+  })
+  return parts.join(' and ') || '0 failed jobs'
+}
+
+/** Returns one command for each queue. Its limit leaves out the jobs that fail later. */
+export function lettersCommand(
+  cluster: UserCluster,
+  verb: 'discard' | 'replay',
+  ranges: readonly CountedRange[],
+  options: readonly string[],
+): string {
+  const lines = byQueue(ranges).map(([queue, own]) => {
+    const limit = isExact(own) ? [`--limit=${totalOf(own)}`] : []
+    const topic = `--dead-letter=${own[0]!.range.topic}`
+    return cluster.command(`queue ${verb}`, [queue], [...options, topic, ...limit])
+  })
+  return lines.join('\n').trim()
+}

@@ -1,0 +1,154 @@
+/** Verifies dead letters, and produces their jobs to their queues again. */
+
+import { groupBy } from '../../base/group-by.ts'
+import {
+  addAgain,
+  type QueueAccess,
+  ReplayMarks,
+  ReplayPlanner,
+  type ReplayWriter,
+} from '../../libraries/client/admin/replay.ts'
+import { OtherGroupsError, ReplayAudience } from '../../libraries/client/admin/replay-audience.ts'
+import { originOf } from '../../libraries/client/dead-letters.ts'
+import type { ReplayProgress } from '../../libraries/client/share/replay-progress.ts'
+import type { Replay } from '../api/groups.ts'
+import type { RequestOf } from '../api/routes.ts'
+import { adminRequests } from '../cluster/admin-requests.ts'
+import { int64Of } from '../cluster/lists.ts'
+import { settled } from '../cluster/retries.ts'
+import { expectPermission, HttpError, invalidRequest } from '../server/errors.ts'
+import type { ApiContext } from '../server/handlers.ts'
+import { OriginChecks } from './origin-checks.ts'
+import { produceRecord, writableTopic } from './produce.ts'
+import type { RecordReader } from './record-reader.ts'
+
+export const HEADER_PREFIX = '__dlq.errors.'
+
+type Outcome = Omit<Replay['jobs'][number], 'partition' | 'offset'>
+
+const failed = (error: string): Outcome => ({ target: null, isSkipped: false, error })
+
+/**
+ * Replays one job at a time in log order, so that jobs with the same key keep their order. For the
+ * same reason, it stops at an error that is not the fault of the letter. `stoppedAt` is the
+ * position of that job in log order.
+ */
+export async function replayInOrder(
+  reader: RecordReader,
+  { topic, jobs, ...options }: RequestOf<'replayJobs'>,
+  context: ApiContext,
+): Promise<{ jobs: Replay['jobs']; stoppedAt: number | undefined }> {
+  context.cluster.topic(topic, 'read')
+  const distinct = groupBy(jobs, ({ partition, offset }) => `${partition}/${BigInt(offset)}`)
+  const requested = [...distinct.values()].map(([job]) => job!)
+  const inLogOrder = requested.toSorted(
+    (a, b) => a.partition - b.partition || Number(a.offset) - Number(b.offset),
+  )
+  const origins = new OriginChecks(context, topic)
+  const audience = new ReplayAudience(adminRequests(context.cluster), {
+    deadLetterTopic: topic,
+    allGroups: options.allGroups === true,
+    howToAllow: 'replay for all groups',
+  })
+  const outcomes = new Map<object, Outcome>()
+  let stoppedAt: number | undefined
+  for (const [at, job] of inLogOrder.entries()) {
+    const found = await settled(
+      replay(reader, { origins, audience }, { topic, ...job }, context, options).catch(refusalOf),
+    )
+    const isFailed = found instanceof HttpError
+    outcomes.set(job, isFailed ? failed(found.message) : found)
+    if (isFailed ? found.status < 500 && found.status !== 429 : !found.needsAllGroups) continue
+    stoppedAt = at
+    break
+  }
+  const unreached = failed('The replay stopped at an earlier job, to keep the order')
+  return {
+    jobs: requested.map((job) => ({ ...job, ...(outcomes.get(job) ?? unreached) })),
+    stoppedAt,
+  }
+}
+
+async function replay(
+  reader: RecordReader,
+  { origins, audience }: { readonly origins: OriginChecks; readonly audience: ReplayAudience },
+  address: { readonly topic: string; readonly partition: number; readonly offset: string },
+  context: ApiContext,
+  { dryRun = false, allowUnverified = false }: Omit<RequestOf<'replayJobs'>, 'topic' | 'jobs'>,
+): Promise<Outcome> {
+  const letter = (await reader.readOne(address, context, 'raw')).match.raw!
+  const origin = originOf(letter)
+  if (origin === undefined) throw invalidRequest(`The record has no ${HEADER_PREFIX}* headers`)
+  const { topic, group } = origin
+  writableTopic(context.cluster, topic)
+  const marks = new ReplayMarks(adminRequests(context.cluster), address, { topic, group })
+  const progress = await marks.read()
+  const letterOffset = Number(address.offset)
+  if (progress.has(letterOffset)) return { target: null, isSkipped: true, error: null }
+  await origins.expectGenuine(origin)
+  expectStorable(context, marks, progress.with(letterOffset))
+  const queue: QueueAccess = {
+    partitionCount: context.cluster.topic(topic, 'write').partitions.length,
+    async read({ partition, offset }, isolation) {
+      const source = { topic, partition, offset: String(offset) }
+      const found = await settled(reader.readOne(source, context, 'raw', isolation === 'committed'))
+      if (!(found instanceof HttpError)) return found.match.raw!
+      if (found.status === 404) return undefined
+      throw found
+    },
+  }
+  const planner = new ReplayPlanner(
+    adminRequests(context.cluster),
+    queue,
+    audience,
+    allowUnverified,
+  )
+  const { kind, job, doubt } = await planner.plan({ record: letter, origin })
+  const isUnverified = kind === 'held' || kind === 'unverified'
+  if (job === undefined) {
+    const advice = kind === 'held' ? '; if you trust it, allow unverified jobs' : ''
+    const error = `The dead letter ${doubt}${advice}`
+    return { target: null, isSkipped: false, isUnverified, error }
+  }
+  const { partition } = job
+  context.cluster.leader(topic, partition)
+  let failure: unknown
+  const writer: ReplayWriter = {
+    produce: async () => [await produceRecord(context.cluster, { topic, partition }, job)],
+    async mark() {
+      failure = await settled(marks.read().then((now) => marks.write(now.with(letterOffset))))
+      return failure === undefined
+    },
+  }
+  const revived = {
+    job,
+    letter: { ...address, offset: letterOffset, timestampMs: letter.timestampMs },
+  }
+  const [added] = dryRun
+    ? []
+    : await addAgain(adminRequests(context.cluster), topic, [revived], writer)
+  if (added?.existed) return { target: null, isSkipped: true, error: null }
+  const target = { topic, partition, offset: int64Of(added?.offset ?? null) }
+  const error =
+    failure instanceof HttpError
+      ? `The job was produced, but is not marked as replayed: ${failure.message}`
+      : null
+  return { target, isSkipped: false, isUnverified, error }
+}
+
+function refusalOf(error: unknown): Outcome {
+  if (!(error instanceof OtherGroupsError)) throw error
+  const text = error.message[0]!.toUpperCase() + error.message.slice(1)
+  return { target: null, isSkipped: false, needsAllGroups: true, error: text }
+}
+
+/** Throws if the progress could not be stored, which must be known before a job is produced. */
+function expectStorable({ cluster }: ApiContext, marks: ReplayMarks, progress: ReplayProgress) {
+  expectPermission(cluster.permissions, 'read', 'group', marks.groupId)
+  const lengthMax = cluster.node.member.settings().number('offset.metadata.max.bytes')
+  if (progress.toCommit().committedMetadata.length <= lengthMax) return
+  throw invalidRequest(
+    'Too many jobs have been replayed out of order for offset.metadata.max.bytes; ' +
+      'replay the older ones first, or all of them with `odradek queue replay`',
+  )
+}
