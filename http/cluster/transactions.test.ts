@@ -1,11 +1,14 @@
 import assert from 'node:assert/strict'
 import { until } from '../../base/testing/until.ts'
+import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
 import { alterShareGroupOffsets } from '../../kafka/api/91-alter-share-group-offsets.ts'
 import { RESOURCE } from '../../kafka/metadata/image/image.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { GroupMember } from '../../libraries/client/group-member.ts'
 import { TransactionalProducer } from '../../libraries/client/transactional-producer.ts'
+import { AppendOutcome } from '../../storage/log/write/append-outcome.ts'
+import { hangingTransaction } from '../health/hanging-transaction.ts'
 import type { ApiClient } from '../testing/api-client.ts'
 import { type ApiCluster, startApiCluster } from '../testing/api-cluster.ts'
 
@@ -93,5 +96,33 @@ describe('http/cluster/transactions', () => {
     await begin()
     await api.call('abortTransaction', await selected())
     await assert.rejects(producer.commit())
+  })
+
+  it('calls only a transaction without a coordinator hanging, and logs each abort', async () => {
+    await api.call('createTopic', { topic: 'u', partitionCount: 1 })
+    const replica = () => cluster.nodes[0]!.node.partitions.find('u', 0)
+    await until('the partition has a leader', () => replica()?.isLeader === true)
+    // No client can cause this: the batch belongs to a transaction that no coordinator knows.
+    const writer = { producerId: 999, producerEpoch: 0, baseSequence: 0, isTransactional: true }
+    const batch = encodeBatch([{ timestampMs: 0, key: null, value: Buffer.alloc(1) }], writer)
+    replica()!.writes.appendAsCoordinator(batch, new AppendOutcome())
+    producer = new TransactionalProducer(client, { transactionalId: 'other' })
+    await producer.open()
+    await begin()
+    const { items } = await api.call('transactions', {})
+    const kinds = items.map(({ transactionalId, partitions: [place] }) => {
+      const texts = { endOffset: 0, durationMs: 0, evidence: '', action: '' }
+      const stall = { ...place!, offset: Number(place!.firstOffset), ...texts }
+      return [String(transactionalId), hangingTransaction(stall, items).kind]
+    })
+    assert.deepEqual(Object.fromEntries(kinds), {
+      other: 'last-stable-offset-stuck',
+      null: 'hanging-transaction',
+    })
+    for (const { producerId } of items) await api.call('abortTransaction', { producerId })
+    const { events } = await api.call('timeline', { categories: ['admin'] })
+    const aborted = events.filter(({ event }) => event === 'transaction.aborted')
+    const names = aborted.map(({ subject }) => subject.transactionalId ?? subject.topic)
+    assert.deepEqual(names.filter((name) => name !== 'tx').sort(), ['other', 'u'])
   })
 })

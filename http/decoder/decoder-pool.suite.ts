@@ -36,7 +36,10 @@ describe('http/decoder/decoder-pool', () => {
   after(() => decoder.close())
 
   it('serves the next job after one has exhausted the heap', async () => {
-    const huge = jobOf(Buffer.alloc(120 * 1024 * 1024, 0xff), { form: 'full' })
+    // A large value would not do, because its text may be stored outside the heap.
+    const headers = Array(6_000_000).fill({ key: 'h', value: null })
+    const bytes = encodeBatch([{ timestampMs: 0, key: null, value: null, headers }])
+    const huge = jobOf(Buffer.alloc(0), { form: 'full', fetched: [{ bytes, aborted: [] }] })
     const [failed, next] = [decoder.run(huge, 'a', signal), decoder.run(harmless, 'a', signal)]
     await assert.rejects(failed, { code: 'DECODER_FAILED' })
     assert.equal((await next).matches.length, 1)
