@@ -1,8 +1,12 @@
 /** The public types of `odradek/client`. `docs/build/client.md` describes them. */
+
 import type { Admin, Offset, TopicName, TopicPartition } from './admin/types.ts'
+import type { ConsumerRecord, HandlerContext, RecordHandler } from './consume/handler.ts'
 import type { LibraryOptions } from './options/connection-options.ts'
 import type { Duration } from './options/duration.ts'
 import type { Topic } from './topics/topic.ts'
+
+export type { ConsumerRecord, HandlerContext, RecordHandler }
 
 export interface ClientOptions extends LibraryOptions {
   /** Identifies the application in quotas and logs. Default: 'odradek'. */
@@ -79,29 +83,11 @@ export interface RecordPosition {
   readonly offset: number
 }
 
-export interface ConsumerRecord<K, V> extends TopicPartition {
-  readonly offset: number
-  readonly timestampMs: number
-  readonly key: K | null
-  /** Null is a tombstone. */
-  readonly value: V | null
-  /** If several headers have the same name, this has the last one. */
-  readonly headers: Readonly<Record<string, Buffer | null>>
-}
-
 export interface Batch<K, V> extends TopicPartition {
   /** At least one record, in offset order. */
   readonly records: readonly ConsumerRecord<K, V>[]
 }
 
-export interface HandlerContext {
-  /** The number of this attempt in this process, from 1. */
-  readonly attempt: number
-  /** Aborted when the attempt times out, or when the consumer gives up the partition. */
-  readonly signal: AbortSignal
-}
-
-export type RecordHandler<K, V> = (record: ConsumerRecord<K, V>, context: HandlerContext) => unknown
 export type BatchHandler<K, V> = (batch: Batch<K, V>, context: HandlerContext) => unknown
 
 /** A number is an offset, and a date selects the first record from that time on. */

@@ -2,7 +2,7 @@
 import { UserError } from '../../base/errors.ts'
 import { checkOptionNames } from '../../base/option-names.ts'
 import { ID_HEADER } from '../../base/wire/messages/1000-queue-jobs.ts'
-import { DeadLetters, replayDeadLetters } from '../client/admin/dead-letters.ts'
+import { DeadLetters, decodeFailed, replayDeadLetters } from '../client/admin/dead-letters.ts'
 import { type QueueGroup, untilApplied } from '../client/admin/queue-settings.ts'
 import {
   countJobs,
@@ -15,15 +15,15 @@ import { type AdminRequests, remoteRequests } from '../client/admin/requests.ts'
 import type { ReplayOptions, ReplayResult } from '../client/admin/types.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { withoutOrigin } from '../client/dead-letters.ts'
-import type { ConsumedRecord } from '../client/fetcher.ts'
 import { between, text, wholeMs } from '../client/options/values.ts'
-import { type Codec, NotReadyError, whenReady } from '../client/topics/codec.ts'
+import type { Codec } from '../client/topics/codec.ts'
 import { decodeJob, headerOf, headersOf } from './context.ts'
 import type {
   DeadLetterOptions,
   DrainOptions,
   FailedJob,
   GroupOptions,
+  Handler,
   JobCounts,
   Limit,
   Schedule,
@@ -117,8 +117,9 @@ export class Inspection {
     const failed: FailedJob<T>[] = []
     for await (const { letters } of (await this.#letters(options))?.pages(limit) ?? []) {
       for (const { record, origin } of letters) {
+        const decoded = await decodeFailed(() => decodeJob(codec, record))
         failed.push({
-          job: await decoded(codec, record),
+          job: 'value' in decoded ? decoded.value : undefined,
           id: headerOf(record, ID_HEADER) ?? null,
           key: record.key?.toString() ?? null,
           headers: headersOf(withoutOrigin(record)),
@@ -133,8 +134,19 @@ export class Inspection {
     return failed
   }
 
-  replay(options: ReplayOptions): Promise<ReplayResult> {
-    return replayDeadLetters(this.#cluster, this.#source.queue, options)
+  /** Only a replay into a handler needs the codec. */
+  replay<T>(options: ReplayOptions<Handler<T>>, codec?: Codec<T>): Promise<ReplayResult> {
+    return replayDeadLetters(this.#cluster, this.#source.queue, options, {
+      decode: (record) => decodeJob(codec!, record),
+      contextOf: (record) => ({
+        partition: record.partition,
+        offset: record.offset,
+        timestampMs: record.timestampMs,
+        id: headerOf(record, ID_HEADER) ?? null,
+        key: record.key?.toString() ?? null,
+        headers: headersOf(record),
+      }),
+    })
   }
 
   async discard(options: DeadLetterOptions & Limit): Promise<number> {
@@ -146,20 +158,4 @@ export class Inspection {
   #letters(options: DeadLetterOptions): Promise<DeadLetters | undefined> {
     return DeadLetters.of(this.#cluster, this.#source.queue, options)
   }
-}
-
-/** A job may have failed because it cannot be decoded. Throws if its schema cannot be loaded. */
-async function decoded<T>(codec: Codec<T>, record: ConsumedRecord): Promise<T | undefined> {
-  const decode = () => {
-    try {
-      return decodeJob(codec, record)
-    } catch (error) {
-      if (error instanceof NotReadyError) throw error
-      return undefined
-    }
-  }
-  const fail = (reason: string) => {
-    throw new UserError(`cannot decode the failed jobs while ${reason}`, 1, { code: 'unreachable' })
-  }
-  return (await whenReady(decode, () => true, fail))!.value
 }

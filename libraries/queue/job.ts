@@ -38,8 +38,8 @@ export interface Queue<T> {
   drained(options?: DrainOptions): Promise<void>
   /** Returns the failed jobs that have been neither replayed nor discarded, oldest first. */
   deadLetters(options?: DeadLetterOptions & Limit): Promise<FailedJob<T>[]>
-  /** Adds the failed jobs to the queue again. */
-  replay(options?: ReplayOptions): Promise<ReplayResult>
+  /** Adds the failed jobs to the queue again, or passes them to `handler`. */
+  replay(options?: ReplayOptions<Handler<T>>): Promise<ReplayResult>
   /** Removes failed jobs from the list without running them, and resolves with their number. */
   discard(options?: DeadLetterOptions & Limit): Promise<number>
   /** Closes the queue's workers, waits for the jobs that are being added, and disconnects. */

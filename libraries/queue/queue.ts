@@ -191,8 +191,8 @@ class TopicQueue<T> implements Queue<T> {
     return this.#inspect(options, (one) => one.deadLetters(options, this.#codec))
   }
 
-  replay(options: ReplayOptions = {}): Promise<ReplayResult> {
-    return this.#inspect(options, (one) => one.replay(options))
+  replay(options: ReplayOptions<Handler<T>> = {}): Promise<ReplayResult> {
+    return this.#inspect(options, (one) => one.replay(options, this.#codec))
   }
 
   discard(options: DeadLetterOptions & Limit = {}): Promise<number> {

@@ -207,13 +207,21 @@ export function completenessTests(brokers: () => string): void {
       if (other === 'stopped') await ledger.close()
       isDown = false
       const { replayDeadLetters } = f.client.admin
-      const message = new RegExp(`${ofLedger.group}.*topic\\('${dead.name}'.*allGroups`)
+      const advice = `{ group: '${f.group}', deadLetter: '${dead.name}', handler }`
+      const message = new RegExp(`${ofLedger.group}.*${advice}.*allGroups`)
       await assert.rejects(replayDeadLetters(f.numbers, options), { code: 'conflict', message })
-      await f.client.consume(dead, { group: `${f.group}-retry` }, mail)
-      await eventually('it is mailed', () => sums.mailer === 100)
-      assert.deepEqual([sums.ledger, (await f.readAll(f.numbers)).length], [100, 1])
-      const { replayed } = await replayDeadLetters(f.numbers, { ...options, allGroups: true })
-      assert.equal(replayed, 1)
+      const alone = () => replayDeadLetters(f.numbers, { ...options, handler: mail })
+      const toAll = () => replayDeadLetters(f.numbers, { ...options, allGroups: true })
+      assert.deepEqual([(await alone()).replayed, (await toAll()).replayed], [1, 0])
+      assert.deepEqual([sums.mailer, sums.ledger], [100, 100])
+      assert.equal((await f.readAll(f.numbers)).length, 1)
+      isDown = true
+      await f.fill(1, 2)
+      await eventually('it has failed', async () => (await f.readAll(dead)).length === 2)
+      await assert.rejects(alone(), { name: 'ProcessingError', code: 'handler_failed', offset: 1 })
+      isDown = false
+      assert.deepEqual([(await toAll()).replayed, (await alone()).replayed], [1, 0])
+      await eventually('it is mailed', () => sums.mailer === 101)
     })
   }
 

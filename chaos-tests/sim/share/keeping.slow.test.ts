@@ -1,5 +1,6 @@
 /** A queue accepts only jobs that it can keep, and keeps failed jobs until they are settled. */
 import assert from 'node:assert/strict'
+import { messageOf } from '../../../base/errors.ts'
 import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../../base/security/acls.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
@@ -10,8 +11,10 @@ import { lookUpRanges } from '../../../libraries/client/admin/offset-lookup.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { createTopic, writeConfigs } from '../../../libraries/client/admin/setup.ts'
 import { deleteTopic } from '../../../libraries/client/admin/topics.ts'
+import type { ReplayResult } from '../../../libraries/client/admin/types.ts'
 import { partitionForKey } from '../../../libraries/client/partitioner.ts'
-import { Reject } from '../../../libraries/queue/job.ts'
+import { string } from '../../../libraries/client/topics/codec.ts'
+import { type Handler, Reject } from '../../../libraries/queue/job.ts'
 import type { Operated } from '../scenarios/operated-cluster.ts'
 import { configure } from './member.ts'
 import { playQueues, SimQueue } from './sim-queue.ts'
@@ -60,6 +63,7 @@ function scenario(name: string, play: (all: Operated) => Promise<void>, options 
 describe('chaos-tests/sim: what a queue keeps', () => {
   describe('unfinished jobs', jobTests)
   describe('failed jobs', letterTests)
+  describe('a replay into a handler', handlerTests)
 })
 
 function jobTests(): void {
@@ -251,5 +255,64 @@ function letterTests(): void {
     assert.equal(await all.ask(q.inspect().discard({})), 1)
     await q.drained()
     assert.equal((await q.counts()).failed, 1)
+  })
+}
+
+function handlerTests(): void {
+  for (const seed of seeds(shortOrLong(2, 8), 1)) {
+    const play = async (all: Operated) => {
+      const random = new SimRandom(seed)
+      const q = await SimQueue.open(all, 'jobs', 2)
+      const groups = ['jobs', 'audit']
+      const waiting = groups.map(() => new Set<string>())
+      let next = 0
+      const add = (count: number) =>
+        Promise.all(
+          Array.from({ length: count }, () => {
+            const job = String(next++)
+            waiting[Number(job) % 2]!.add(job)
+            return q.add(job, { key: job })
+          }),
+        )
+      for (const [at, group] of groups.entries())
+        await q.work({ group, concurrency: 50 }, (job) => Number(job) % 2 === at && fail())
+      await all.ask(add(300))
+      for (let step = 0; step < 8; step++) {
+        await runFor(all, 10_000)
+        const at = step % 2
+        const group = groups[at]!
+        const listed = await all.ask(q.inspect(group).deadLetters({ group, limit: 999 }, string))
+        assert.deepEqual(new Set(listed.map(({ job }) => job)), waiting[at])
+        const isLast = step >= 6
+        let failures = 0
+        const handler: Handler<string> = async (job, { key }) => {
+          assert.equal(key, job)
+          if (!isLast && random.below(20) === 0) await add(2)
+          if (!isLast && random.below(10) === 0) throw new Error(`failure ${++failures}`)
+          assert.ok(waiting[at]!.delete(job))
+        }
+        const before = waiting[at]!.size
+        const options = { group, handler, limit: isLast ? undefined : 1 + random.below(120) }
+        const result = await all.ask(q.inspect(group).replay(options, string).catch(messageOf))
+        if (failures > 0) assert.match(String(result), RegExp(`^${failures} of .*failure 1`))
+        else if (isLast) assert.equal((result as ReplayResult).replayed, before)
+      }
+      assert.deepEqual([waiting[0]!.size, waiting[1]!.size], [0, 0])
+      assert.deepEqual([(await q.counts()).failed, (await q.counts('audit')).failed], [0, 0])
+      assert.equal(await storedIn(all, q, 'jobs'), next)
+    }
+    scenario(`settles exactly the jobs of its group that it has handled, seed ${seed}`, play)
+  }
+
+  scenario('is the advice of a rejected replay, with its group', async (all) => {
+    const q = await SimQueue.open(all)
+    for (const group of ['jobs', 'audit']) await q.work({ group }, fail)
+    await all.ask(q.add('job'))
+    await runFor(all, 10_000)
+    const replay = q.inspect('audit').replay({ group: 'audit' }, string)
+    await assert.rejects(
+      all.ask(replay),
+      /replay\({ group: 'audit', deadLetter: 'dlq.jobs', handler/,
+    )
   })
 }

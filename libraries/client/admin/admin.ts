@@ -16,8 +16,12 @@ import {
 } from '../../../base/security/acls.ts'
 import { UNKNOWN_TOPIC_OR_PARTITION } from '../../../base/wire/errors.ts'
 import type { Cluster } from '../cluster.ts'
+import { decoded } from '../consume/decode.ts'
 import { ClientError, hasCode } from '../errors.ts'
+import type { ConsumedRecord } from '../fetcher.ts'
 import { between, checkFlags, list, offsetSpecOf, oneOf, text } from '../options/values.ts'
+import { expectTopic, type Topic } from '../topics/topic.ts'
+import type { RecordHandler } from '../types.ts'
 import { addAcls, findAcls, removeAcls } from './acls.ts'
 import { createBackup, listBackups, restoreBackup, verifyBackup } from './backups.ts'
 import { alterConfigs, readConfigs } from './configs.ts'
@@ -51,6 +55,7 @@ import type {
   NewTopic,
   OffsetChange,
   PartitionLag,
+  ReplayOptions,
   ResetOptions,
   TopicName,
 } from './types.ts'
@@ -102,6 +107,7 @@ const WITH_DEFAULT_ARGUMENT: readonly (keyof Admin)[] = [
   'restoreBackup',
   'verifyBackup',
 ]
+type AnyHandler = RecordHandler<unknown, unknown>
 const INT16_MAX = 0x7fff
 
 export function adminOf(cluster: Cluster, random: Random): Admin {
@@ -114,8 +120,11 @@ export function adminOf(cluster: Cluster, random: Random): Admin {
     ...userMethods(requests, random),
     ...backupMethods(requests),
     listGroupLag: async (group) => lagOf(cluster, text('group', group)),
-    replayDeadLetters: async (queue, options = {}) =>
-      replayDeadLetters(cluster, nameOf(queue), options),
+    replayDeadLetters: async (queue: TopicName, options: ReplayOptions<AnyHandler> = {}) => {
+      if (options?.handler !== undefined) expectTopic('replayDeadLetters() with a handler', queue)
+      const decode = (record: ConsumedRecord) => decoded(record, queue as Topic<unknown, unknown>)
+      return replayDeadLetters(cluster, nameOf(queue), options, { decode, contextOf: () => ({}) })
+    },
   })
 }
 

@@ -1,17 +1,19 @@
 /**
  * Reads and replays the dead letters of one topic and group, in a topic that others may use.
  */
-import { UserError } from '../../../base/errors.ts'
+import { messageOf, UserError } from '../../../base/errors.ts'
 import { checkOptionNames } from '../../../base/option-names.ts'
 import { MESSAGE_TOO_LARGE, TOPIC_AUTHORIZATION_FAILED } from '../../../base/wire/errors.ts'
 import { SHARE_TOPICS } from '../../../base/wire/queue/share-topics.ts'
 import type { Cluster } from '../cluster.ts'
 import { originOf } from '../dead-letters.ts'
-import { hasCode } from '../errors.ts'
+import { hasCode, ProcessingError } from '../errors.ts'
 import { type ConsumedRecord, Fetcher } from '../fetcher.ts'
-import { between, checkFlags, text } from '../options/values.ts'
+import { between, callback, checkFlags, text } from '../options/values.ts'
 import { Producer, sizeOf } from '../producer.ts'
 import { ReplayProgress } from '../share/replay-progress.ts'
+import { NotReadyError, whenReady } from '../topics/codec.ts'
+import type { HandlerContext } from '../types.ts'
 import { DEAD_LETTER_TOPIC, readQueueSettings } from './queue-settings.ts'
 import {
   addAgain,
@@ -45,6 +47,15 @@ interface Replay extends Omit<AudienceOptions, 'deadLetterTopic'> {
   /** Called for each letter that is not verified, or whose job the queue has ignored. */
   onDoubt(plan: Plan, letter: ConsumedLetter): void
 }
+
+/** How a library turns a record into the arguments of its handlers. */
+interface HandlerInput<T, C> {
+  decode(record: ConsumedRecord): T
+  contextOf(record: ConsumedRecord): C
+}
+
+/** Prepares the call of a handler. It rejects only if no further record could be handled either. */
+type Prepare = (record: ConsumedRecord) => Promise<() => Promise<unknown>>
 
 const DUPLICATE = {
   kind: 'duplicate',
@@ -139,12 +150,11 @@ export class DeadLetters {
   }
 
   /** Returns the number of jobs that were added again. Held and rejected letters stay listed. */
-  async replay({ limit, allowsUnverified, onDoubt, ...reach }: Replay): Promise<number> {
+  async replay(options: Replay): Promise<number> {
+    const { limit, onDoubt } = options
     const name = this.#source.queue
-    const queue = await queueAccess(this.#cluster, name)
     const requests = remoteRequests(this.#cluster)
-    const audience = new ReplayAudience(requests, { ...reach, deadLetterTopic: this.topic })
-    const planner = new ReplayPlanner(requests, queue, audience, allowsUnverified)
+    const planner = await this.#planner(options)
     const produce = producerOf(this.#cluster, name)
     const kept = new Map<ReplayMarks, number[]>()
     let count = 0
@@ -168,14 +178,7 @@ export class DeadLetters {
           planned.push(letter)
         } else if (plan.kind !== 'gone') except.push(letter.record.offset)
       }
-      const next = progress.withAllBelow(end, except)
-      if (next.toCommit().committedMetadata.length > PROGRESS_LENGTH_MAX) {
-        throw new UserError(
-          `too many dead letters in ${this.topic} cannot be verified to continue`,
-          1,
-          { code: 'conflict' },
-        )
-      }
+      const next = this.#storable(progress.withAllBelow(end, except))
       const outcomes = await addAgain(requests, name, jobs, {
         produce,
         mark: () => marks.write(next).then(() => true),
@@ -187,6 +190,74 @@ export class DeadLetters {
       if (count === limit) break
     }
     return count
+  }
+
+  /**
+   * Passes the records to a handler, marks each letter after its call, and returns how many. A
+   * letter that fails stays listed, and the first failure is thrown once the others are handled.
+   */
+  async handle(options: Replay, prepare: Prepare): Promise<number> {
+    const planner = await this.#planner({ ...options, allGroups: true })
+    const kept = new Map<ReplayMarks, number[]>()
+    let [calls, count] = [0, 0]
+    let failure: { readonly record: ConsumedRecord; readonly cause: unknown } | undefined
+    for await (const { letters, marks, progress, nextOffset } of this.pages()) {
+      // Without the permission to record a replay, fail before the handler is called.
+      if (!kept.has(marks)) await marks.write(progress)
+      const except = kept.get(marks) ?? []
+      kept.set(marks, except)
+      const below = async (end: number) =>
+        this.#storable((await marks.read()).withAllBelow(end, except))
+      for (const letter of letters) {
+        const { offset } = letter.record
+        // Somebody may have replayed or discarded the letter during the previous call.
+        const now = await marks.read()
+        const plan: Plan = now.has(offset) ? DUPLICATE : await planner.plan(letter)
+        if (plan.kind !== 'verified') options.onDoubt(plan, letter)
+        if (plan.job === undefined) {
+          if (plan.kind !== 'gone') except.push(offset)
+          continue
+        }
+        this.#storable(now.withAllBelow(offset + 1, except))
+        const { topic, partition, offset: originalOffset } = letter.origin
+        const place = { topic, partition, offset: originalOffset, timestampMs: plan.timestampMs }
+        const record = { ...plan.job, ...place }
+        const call = await prepare(record)
+        await call().then(
+          async () => {
+            await marks.write(await below(offset + 1))
+            count++
+          },
+          (cause: unknown) => {
+            except.push(offset)
+            failure ??= { record, cause }
+          },
+        )
+        if (++calls === options.limit) break
+      }
+      if (calls === options.limit) break
+      await marks.write(await below(nextOffset))
+    }
+    if (failure === undefined) return count
+    const { record, cause } = failure
+    const text =
+      `${calls - count} of ${calls} dead letters failed again and stay in ${this.topic}; the ` +
+      `first is ${record.topic}-${record.partition} offset ${record.offset}: ${messageOf(cause)}`
+    const code = cause instanceof ProcessingError ? cause.code : undefined
+    throw new ProcessingError(text, record, cause, code)
+  }
+
+  async #planner(options: Replay): Promise<ReplayPlanner> {
+    const queue = await queueAccess(this.#cluster, this.#source.queue)
+    const requests = remoteRequests(this.#cluster)
+    const audience = new ReplayAudience(requests, { ...options, deadLetterTopic: this.topic })
+    return new ReplayPlanner(requests, queue, audience, options.allowsUnverified)
+  }
+
+  #storable(progress: ReplayProgress): ReplayProgress {
+    if (progress.toCommit().committedMetadata.length <= PROGRESS_LENGTH_MAX) return progress
+    const text = `too many dead letters in ${this.topic} cannot be verified or handled to continue`
+    throw new UserError(text, 1, { code: 'conflict' })
   }
 
   #letterOf(record: ConsumedRecord): ConsumedLetter | undefined {
@@ -243,17 +314,44 @@ async function queueAccess(cluster: Cluster, topic: string): Promise<QueueAccess
   }
 }
 
+/** Decodes a failed record, which may be invalid. Rejects if its schema cannot be loaded. */
+export async function decodeFailed<T>(decode: () => T): Promise<{ value: T } | { error: unknown }> {
+  const attempt = () => {
+    try {
+      return { value: decode() }
+    } catch (error) {
+      if (error instanceof NotReadyError) throw error
+      return { error }
+    }
+  }
+  const fail = (reason: string) => {
+    throw new UserError(`cannot decode the dead letters while ${reason}`, 1, {
+      code: 'unreachable',
+    })
+  }
+  return (await whenReady(attempt, () => true, fail))!.value
+}
+
 /** Validates the options of a program, and replays. */
-export async function replayDeadLetters(cluster: Cluster, queue: string, options: ReplayOptions) {
+export async function replayDeadLetters<T, C>(
+  cluster: Cluster,
+  queue: string,
+  options: ReplayOptions<(value: T, context: C & HandlerContext) => unknown>,
+  input: HandlerInput<T, C>,
+) {
   checkOptionNames('replayDeadLetters()', options, {
     group: true,
     deadLetter: true,
     limit: true,
     allowUnverified: true,
     allGroups: true,
+    handler: true,
   })
   checkFlags(options, 'allowUnverified', 'allGroups')
-  const { group, deadLetter, limit } = options
+  const { group, deadLetter, limit, handler } = options
+  if (handler !== undefined) callback('handler', handler)
+  if (handler !== undefined && options.allGroups)
+    throw new UserError('handler and allGroups cannot be used together')
   if (group !== undefined) text('group', group)
   if (deadLetter !== undefined) text('deadLetter', deadLetter)
   if (limit !== undefined) between('limit', limit, 1)
@@ -265,14 +363,20 @@ export async function replayDeadLetters(cluster: Cluster, queue: string, options
     throw new UserError(`queue ${queue} does not exist`, 1, { code: 'missing' })
   }
   const counts = { verified: 0, unverified: 0, held: 0, rejected: 0, gone: 0, duplicate: 0 }
-  const allowsUnverified = options.allowUnverified === true
-  const replayed = await letters?.replay({
+  const replay: Replay = {
     limit,
-    allowsUnverified,
+    allowsUnverified: options.allowUnverified === true,
     allGroups: options.allGroups === true,
     howToAllow: 'pass { allGroups: true }',
     onDoubt: ({ kind }) => counts[kind]++,
-  })
+  }
+  const prepare: Prepare = async (record) => {
+    const decoded = await decodeFailed(() => input.decode(record))
+    if ('error' in decoded) return () => Promise.reject(decoded.error)
+    const { signal } = new AbortController()
+    return async () => handler!(decoded.value, { ...input.contextOf(record), attempt: 1, signal })
+  }
+  const replayed = await (handler ? letters?.handle(replay, prepare) : letters?.replay(replay))
   const { gone, rejected, held, unverified, duplicate: duplicates } = counts
   return { replayed: replayed ?? 0, duplicates, gone, rejected, unverified: held + unverified }
 }

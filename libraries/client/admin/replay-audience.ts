@@ -87,13 +87,12 @@ export class ReplayAudience {
     )
   }
 
-  #aloneFor({ group }: Source, isQueue: boolean): string {
-    if (isQueue) return "call its handler for each job of the queue's deadLetters(), then discard()"
-    return (
-      `consume them with its handler: client.consume(topic('${this.#options.deadLetterTopic}', ` +
-      `codecs), { group: '${group}-retry' }, handler), for the records whose header ` +
-      `__dlq.errors.group is ${group}`
-    )
+  #aloneFor({ topic, group }: Source, isQueue: boolean): string {
+    const options = `{ group: '${group}', deadLetter: '${this.#options.deadLetterTopic}', handler }`
+    const call = isQueue
+      ? `queue.replay(${options})`
+      : `client.admin.replayDeadLetters(topic('${topic}', codecs), ${options})`
+    return `pass its handler in a program: ${call}`
   }
 }
 

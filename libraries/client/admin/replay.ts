@@ -155,10 +155,16 @@ export interface QueueAccess {
   read(origin: Origin, isolation: 'committed' | 'uncommitted'): Promise<LogRecord | undefined>
 }
 
+interface Found {
+  readonly job: Job
+  /** The timestamp of the original record, or of its letter if that is unknown. */
+  readonly timestampMs: number
+}
+
 /** What a replay does with a letter. `doubt` completes "The dead letter ...". */
 export type Plan =
-  | { readonly kind: 'verified'; readonly job: Job; readonly doubt?: undefined }
-  | { readonly kind: 'unverified'; readonly job: Job; readonly doubt: string }
+  | (Found & { readonly kind: 'verified'; readonly doubt?: undefined })
+  | (Found & { readonly kind: 'unverified'; readonly doubt: string })
   | {
       readonly kind: 'held' | 'rejected' | 'gone' | 'duplicate'
       readonly job?: undefined
@@ -201,12 +207,16 @@ export class ReplayPlanner {
     const { job: found, doubt, isGone, isBare } = verify(record, origin, original)
     if (found === undefined) return { kind: isGone ? 'gone' : 'rejected', doubt: doubt! }
     const job = replayOf(found, origin, queue.partitionCount)
-    if (doubt === undefined) return { kind: 'verified', job }
+    const timestampMs = origin.timestampMs ?? found.timestampMs
+    const verified = { kind: 'verified', job, timestampMs } as const
+    if (doubt === undefined) return verified
     // Genuine letters lose their evidence in these two ways. Without ACLs, whoever could forge one
     // could also write to the queue, so the replay lends nobody a permission.
     const isPlausible = isBare || (hasPartition && (await this.#hasExpired(origin)))
-    if (isPlausible && !(await this.#isUnderAcls(origin.topic))) return { kind: 'verified', job }
-    return this.#allowsUnverified ? { kind: 'unverified', job, doubt } : { kind: 'held', doubt }
+    if (isPlausible && !(await this.#isUnderAcls(origin.topic))) return verified
+    return this.#allowsUnverified
+      ? { ...verified, kind: 'unverified', doubt }
+      : { kind: 'held', doubt }
   }
 
   async #hasExpired({ topic, partition, offset }: Origin): Promise<boolean> {

@@ -1,6 +1,8 @@
 /** The public types of `client.admin`. */
 
 import type { Operation, Resource } from '../../../base/security/acls.ts'
+import type { RecordHandler } from '../consume/handler.ts'
+import type { Topic } from '../topics/topic.ts'
 import type {
   BackupList,
   BackupVerification,
@@ -79,6 +81,11 @@ export interface Admin {
   /** Sets the given limits, removes those that are null, and leaves the others unchanged. */
   alterQuotas(entity: QuotaEntity, changes: QuotaChanges): Promise<void>
 
+  /** Passes a group's dead letters to `handler`, so that no other group receives them. */
+  replayDeadLetters<K, V>(
+    topic: Topic<K, V>,
+    options: ReplayOptions<RecordHandler<K, V>>,
+  ): Promise<ReplayResult>
   /** Writes the dead letters of a queue, a consumer or an application to their topic again. */
   replayDeadLetters(queue: TopicName, options?: ReplayOptions): Promise<ReplayResult>
 
@@ -295,7 +302,7 @@ export interface Quota {
   readonly limits: Readonly<Record<string, number>>
 }
 
-export interface ReplayOptions {
+export interface ReplayOptions<Handler = never> {
   /** The share group of the workers. Default: the name of the queue. */
   readonly group?: string | undefined
   /** The dead-letter topic. Default: the group's, or `dlq.QUEUE`. */
@@ -306,6 +313,8 @@ export interface ReplayOptions {
   readonly allowUnverified?: boolean | undefined
   /** Replays although other groups read the topic, and so get the records again. Default: false. */
   readonly allGroups?: boolean | undefined
+  /** Receives the records one at a time, instead of the topic. Those that fail stay listed. */
+  readonly handler?: Handler | undefined
 }
 
 export interface ReplayResult {
