@@ -208,7 +208,7 @@ describe('http/records/queues: dead letters under ACLs', () => {
     const request = { topic: 'dlq.jobs', jobs: [{ partition: 0, offset: '8' }], dryRun: true }
     const [refused] = (await api.call('replayJobs', request)).jobs
     assert.deepEqual([refused!.needsAllGroups, refused!.target], [true, null])
-    assert.match(refused!.error!, /ledger.*deadLetters\(\)/)
+    assert.match(refused!.error!, /ledger.*queue\.replay\(.*handler/)
     const [allowed] = (await api.call('replayJobs', { ...request, allGroups: true })).jobs
     assert.deepEqual([allowed!.needsAllGroups, allowed!.isUnverified], [undefined, true])
     await deleteGroup(requests, 'ledger')
