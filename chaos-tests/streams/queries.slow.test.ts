@@ -167,8 +167,13 @@ describe('queries across instances', () => {
         await site.all.ask(Promise.all(Array.from({ length }, (_, at) => counts.get(`${at}`))))
         return site.all.cluster.nowMs - startMs
       }
-      await timeOf(6)
-      assert.ok((await timeOf(200)) < 5 * (await timeOf(6)))
+      // The simulated network sometimes delays a message by ten times its usual latency.
+      const bestOf = async (length: number) => {
+        const times = []
+        for (let round = 0; round < 5; round++) times.push(await timeOf(length))
+        return Math.min(...times)
+      }
+      assert.ok((await bestOf(200)) < 5 * (await bestOf(6)))
     }))
 
   it('continues an iteration whose partitions move to other instances', () =>
