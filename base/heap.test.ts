@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Heap } from './heap.ts'
 
 describe('heap', () => {
-  it('pops items in order, with pushes in between', () => {
-    fc.assert(
+  it('pops items in order, with pushes in between', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.option(fc.integer())), (steps) => {
         const heap = new Heap<number>((a, b) => a < b)
         const model: number[] = []

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { decodeText } from './text.ts'
 
 const lines = fc.array(fc.string({ unit: fc.constantFrom(...'a=# é€ž😀') }), { minLength: 1 })
@@ -7,8 +7,8 @@ const lineEnd = fc.constantFrom('\n', '\r\n', '\r')
 const little = (text: string) => Buffer.from(text, 'utf16le')
 
 describe('base/text', () => {
-  it('reads the same text from UTF-8 and from any encoding with a BOM', () => {
-    fc.assert(
+  it('reads the same text from UTF-8 and from any encoding with a BOM', async () => {
+    await fc.assert(
       fc.property(lines, lineEnd, (all, end) => {
         const [text, marked] = [all.join(end), `\uFEFF${all.join(end)}`]
         const files = [
@@ -22,8 +22,8 @@ describe('base/text', () => {
     )
   })
 
-  it('names the file and the line of a Latin-1 byte, even in a comment', () => {
-    fc.assert(
+  it('names the file and the line of a Latin-1 byte, even in a comment', async () => {
+    await fc.assert(
       fc.property(lines, lineEnd, (all, end) => {
         const file = Buffer.concat([Buffer.from(all.join(end) + end), Buffer.from('# é', 'latin1')])
         assert.throws(

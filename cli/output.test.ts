@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { parse } from 'yaml'
 import { formatOf, lineOf, printRows, writeData, yamlOf } from './output.ts'
 
@@ -16,11 +16,11 @@ describe('cli/output', () => {
     ])
   })
 
-  it('writes YAML that is read as the same value, whatever its keys', () => {
+  it('writes YAML that is read as the same value, whatever its keys', async () => {
     const special = ['*', '', 'no', '1', '1:30', '<<', '~', '- a', 'a: b', 'a #b', 'a\nb', ' ']
     const text = fc.oneof(fc.constantFrom(...special), fc.string(), fc.string({ unit: 'binary' }))
     const row = fc.dictionary(text, fc.oneof(text, fc.integer(), fc.dictionary(text, text)))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(row, { maxLength: 3 }), (rows) => {
         for (const version of ['1.1', '1.2'] as const) {
           const read = parse(lineOf(yamlOf(rows)), { version })

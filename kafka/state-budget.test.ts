@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SILENT } from '../base/logger.ts'
 import { SimClock } from '../base/sim/clock.ts'
 import { Scheduler } from '../base/sim/scheduler.ts'
@@ -33,7 +33,7 @@ describe('the budget for the state of clients', () => {
 
   it('keeps room for a quiet client, however fast and long others create state', async () => {
     const shapes = [fc.integer({ min: 1, max: 8 }), fc.constantFrom(1000, 60_000, 600_000)] as const
-    const property = fc.asyncProperty(...shapes, async (hosts, pauseMs) => {
+    const property = fc.property(...shapes, async (hosts, pauseMs) => {
       const { create, wait, usage } = setUp(85 * MB)
       for (let i = 0; i < 400; i++) {
         for (let host = 0; host < hosts; host++)

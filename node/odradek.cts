@@ -22,10 +22,21 @@ const BUILDS = join(__dirname, '../.tsbuildinfo')
 /** Length of the digest at the end of the bundle. */
 const SUM_LENGTH = 64
 const CRC_BYTES = 4
+/** The version in the `engines` of package.json, of which npm only warns. */
+const NODE_NEEDED = [26, 1] as const
 
 process.env['UV_THREADPOOL_SIZE'] ??= '16'
-if (isNewest()) run()
+if (isNodeTooOld()) {
+  const needed = `Node.js ${NODE_NEEDED.join('.')} or newer`
+  process.stderr.write(`odradek: ${needed} is required, but this is ${process.versions.node}\n`)
+  process.exitCode = 1
+} else if (isNewest()) run()
 else import('../cli/main.js')
+
+function isNodeTooOld(): boolean {
+  const [major, minor] = process.versions.node.split('.').map(Number)
+  return (major! - NODE_NEEDED[0] || minor! - NODE_NEEDED[1]) < 0
+}
 
 /** False if the bundle is missing, or the compiler has run since it was built. */
 function isNewest(): boolean {

@@ -167,7 +167,7 @@ describe('proto/bulk-sockets', () => {
       const reader = new FrameReader(600_000, (buffer, start, end) => {
         assert.ok(buffer.subarray(start, end).equals(frames.shift()!), `seed ${seed}`)
       })
-      for (let at = 0; at < all.length; ) {
+      for (let at = 0; at < all.length;) {
         const piece = all.subarray(at, at + 1 + random.below(random.pick([3, 1000, 300_000])))
         const isDirect = random.chance(0.5)
         const count = isDirect ? piece.copy(reader.space()) : piece.length

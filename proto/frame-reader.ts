@@ -30,7 +30,7 @@ export class FrameReader {
 
   /** Takes bytes that were read elsewhere. See `advance`. */
   add(bytes: Buffer): boolean {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const count = bytes.copy(this.#buffer, this.#end, at)
       if (!this.advance(count)) return false
       at += count

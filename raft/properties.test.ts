@@ -4,7 +4,7 @@
  * are healed, all members must converge and make progress.
  */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { seeds, shortOrLong } from '../base/testing/test-run.ts'
 import { Group, memberOf } from './testing/group.ts'
 
@@ -209,9 +209,9 @@ describe('raft: properties', () => {
   const { 0: seed, length: numRuns } = seeds(shortOrLong(40, 100), 20_261_125)
 
   for (const isBootstrap of [false, true]) {
-    it(`hold in any schedule, ${isBootstrap ? 'from nothing' : 'with known voters'}`, () => {
+    it(`hold in any schedule, ${isBootstrap ? 'from nothing' : 'with known voters'}`, async () => {
       const schedule = fc.array(act, { minLength: 20, maxLength: 300, size: 'max' })
-      fc.assert(
+      await fc.assert(
         fc.property(schedule, (acts) => {
           const run = new Run(isBootstrap)
           for (const one of acts) run.play(one)

@@ -23,7 +23,7 @@ export class CertifiedClients {
   add(socket: Socket, certificate: X509Certificate): void {
     const chain = [certificate]
     // A client may send certificates that have nothing to do with its own.
-    for (let one = certificate; one.issuerCertificate && isSignedBy(one, one.issuerCertificate); ) {
+    for (let one = certificate; one.issuerCertificate && isSignedBy(one, one.issuerCertificate);) {
       one = one.issuerCertificate
       chain.push(one)
     }

@@ -293,7 +293,7 @@ export class RealDisk implements Disk {
 
   async space(path: string): Promise<DiskSpace> {
     const stat = await this.#pool.run<fs.StatsFs>(path, 'stat', (done) => fs.statfs(path, done))
-    return spaceOf(path, stat)
+    return spaceOf(stat)
   }
 
   lock(path: string, directory = dirname(path)): DiskLock | undefined {
@@ -334,7 +334,7 @@ export class RealDisk implements Disk {
   ): Promise<number> {
     const fd = attempt(path, 'open', () => fs.openSync(path, FLAGS.read | fs.constants.O_DIRECT))
     try {
-      for (let count = 0; ; ) {
+      for (let count = 0; ;) {
         const skipped = (position + count) % DIRECT_BLOCK_BYTES
         const end = Math.min(aligned.length, skipped + target.length - count)
         const length = Math.ceil(end / DIRECT_BLOCK_BYTES) * DIRECT_BLOCK_BYTES
@@ -429,7 +429,7 @@ function attempt<T>(path: string, action: StorageOperation, run: () => T): T {
 export function asStorageError(error: unknown, path: string, action: StorageOperation): unknown {
   if (!isErrno(error)) return error
   const code = error.code ?? ''
-  // Node 20 has no name for EDQUOT, only its number.
+  // Node has no name for EDQUOT, only its number.
   if (code === 'EDQUOT' || error.errno === -constants.errno.EDQUOT) {
     return new StorageError('ENOSPC', path, action, { cause: error, reason: 'EDQUOT' })
   }

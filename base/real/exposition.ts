@@ -166,7 +166,7 @@ function* renderFamily(family: MetricFamily, exposition: Exposition): Generator<
   const series: Series[] = []
   let head = renderHead(family, exposition)
   const rest = family.collect((labels, value) => void series.push({ labels, value }))
-  for (let isDone = false; !isDone; ) {
+  for (let isDone = false; !isDone;) {
     isDone = !rest || rest.next().done === true
     for (const one of series) {
       yield head + renderSeries(family.name, one)

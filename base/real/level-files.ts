@@ -89,7 +89,7 @@ class Reader {
 /** Yields the records of a log, up to its end or a torn final record. Throws `Corruption`. */
 function* logRecords(log: Buffer): Generator<Buffer> {
   let pieces: Buffer[] = []
-  for (let at = 0; at + LOG_HEADER_BYTES <= log.length; ) {
+  for (let at = 0; at + LOG_HEADER_BYTES <= log.length;) {
     const left = LOG_BLOCK_BYTES - (at % LOG_BLOCK_BYTES)
     if (left < LOG_HEADER_BYTES) {
       at += left

@@ -99,7 +99,8 @@ export class Names implements Directory {
   }
 
   #start(host: string): Query {
-    const [result, overdue] = [deferred<LookupAddress[]>(), deferred<never>()]
+    const result = Promise.withResolvers<LookupAddress[]>()
+    const overdue = Promise.withResolvers<never>()
     const found = (addresses: LookupAddress[]) => {
       this.#known.set(host, addresses)
       result.resolve(addresses)
@@ -141,16 +142,6 @@ export class Names implements Directory {
     const retry = () => void (isSlow && askServer())
     return { startMs: this.#clock.monotonicMs(), result: result.promise, timely, retry }
   }
-}
-
-/** Node 20 lacks `Promise.withResolvers`. */
-function deferred<T>() {
-  let resolve!: (value: T) => void
-  let reject!: (error: Error) => void
-  const promise = new Promise<T>((...settle) => {
-    ;[resolve, reject] = settle
-  })
-  return { promise, resolve, reject }
 }
 
 /** Returns a `lookup` function for Node sockets that request all addresses. */

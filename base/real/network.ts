@@ -75,7 +75,7 @@ class RealConnection implements Connection {
     while (next < held.length && socket.writable && socket.writableLength < stepBytes) {
       const isBatch = held.length - next > 1
       if (isBatch) socket.cork()
-      for (let room = stepBytes - socket.writableLength; room > 0 && next < held.length; ) {
+      for (let room = stepBytes - socket.writableLength; room > 0 && next < held.length;) {
         let buffer = held[next]!
         if (buffer.length > room) {
           held[next] = buffer.subarray(room)

@@ -64,17 +64,15 @@ describe('base/real', () => {
       assert.deepEqual(fs.readdirSync(directory), [])
     })
 
-    it('counts space in fragments, whatever the preferred size of a transfer is', function () {
-      if (process.platform !== 'linux') skip(this, 'the two sizes differ only on Linux')
-      const counts = { type: 0, bsize: 1_048_576, blocks: 1000, bfree: 10, bavail: 10 }
-      assert.equal(spaceOf(directory, { ...counts, frsize: 512 }).freeBytes, 5120)
-      assert.equal(spaceOf(directory, counts).freeBytes, 10 * fs.statfsSync(directory).bsize)
+    it('counts space in fragments, whatever the preferred size of a transfer is', () => {
+      const counts = { ...fs.statfsSync(directory), bsize: 1_048_576, frsize: 512, bavail: 10 }
+      assert.equal(spaceOf(counts).freeBytes, 5120)
     })
 
     it('counts the reserve for root, but not that of the file system', function () {
       if (process.geteuid?.() !== 0) skip(this, 'only root has reserved space')
       const writable = (type: number, blocks: number, bfree: number) =>
-        spaceOf(directory, { type, bsize: 4096, blocks, bfree, bavail: 0 }).writableBytes
+        spaceOf({ type, frsize: 4096, blocks, bfree, bavail: 0 }).writableBytes
       const [ext4, btrfs] = [0xef53, 0x9123683e]
       assert.equal(writable(ext4, 171_934, 3583), 0)
       assert.equal(writable(ext4, 10_000_000, 4096 + 10), 10 * 4096)

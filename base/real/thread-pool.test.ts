@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { SimLogger } from '../sim/logger.ts'
 import { until } from '../testing/until.ts'
-import { addressableThreads, cpuQuota, ThreadPool } from './thread-pool.ts'
+import { addressableThreads, ThreadPool } from './thread-pool.ts'
 
 const SOURCE = `import { parentPort } from 'node:worker_threads'
   parentPort.on('message', ({ bytes, input }) => {
@@ -49,17 +49,6 @@ describe('base/real/thread-pool', () => {
   it('returns a small job that has no company, because a thread would only delay it', async () => {
     assert.equal(await run(5), undefined)
     assert.deepEqual(await Promise.all([run(5), run(6), run(7)]), [5, 6, 7])
-  })
-
-  it('finds the lowest CPU limit of the cgroups', () => {
-    const quotaOf = (files: Record<string, string>) =>
-      cpuQuota((path) => files[path.replace('/sys/fs/cgroup/', '')] ?? '')
-    const nested = { '/proc/self/cgroup': '0::/a/b\n', 'a/b/cpu.max': 'max 100000\n' }
-    const period = { 'cpu/cpu.cfs_period_us': '100000\n' }
-    assert.equal(quotaOf({ ...nested, 'a/cpu.max': '150000 100000\n' }), 1.5)
-    assert.equal(quotaOf({ '/proc/self/cgroup': '0::/\n', 'cpu.max': '200000 100000\n' }), 2)
-    assert.equal(quotaOf({ ...period, 'cpu/cpu.cfs_quota_us': '300000\n' }), 3)
-    assert.equal(quotaOf({ ...period, ...nested, 'cpu/cpu.cfs_quota_us': '-1\n' }), Infinity)
   })
 
   it('starts only the threads for which `ulimit -v` leaves space', () => {

@@ -1,6 +1,5 @@
 /** Runs work on worker threads, which start on demand and end when they are idle. */
 import { availableParallelism } from 'node:os'
-import { dirname } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import { messageOf } from '../errors.ts'
 import type { Logger } from '../logger.ts'
@@ -161,7 +160,7 @@ export class ThreadPool implements Workers {
 
 function affordableThreads(): number {
   const byMemory = Math.floor((process.constrainedMemory() || Infinity) / MEMORY_PER_THREAD_BYTES)
-  return Math.max(1, Math.min(availableParallelism(), Math.ceil(cpuQuota(textOf)), byMemory))
+  return Math.max(1, Math.min(availableParallelism(), byMemory))
 }
 
 /** V8 aborts the process if a thread finds no address space, which `ulimit -v` limits. */
@@ -171,20 +170,6 @@ export function addressableThreads(read: (path: string) => string): number {
   const decoderBytes = limitBytes > WEBASSEMBLY_ADDRESS_BYTES ? WEBASSEMBLY_ADDRESS_BYTES : 0
   // The event loop needs as much as a thread.
   return Math.max(0, Math.floor(limitBytes / (THREAD_ADDRESS_BYTES + decoderBytes)) - 1)
-}
-
-/** Returns the cores that the cgroups allow, which `availableParallelism` ignores on Node 20. */
-export function cpuQuota(read: (path: string) => string): number {
-  const root = '/sys/fs/cgroup'
-  const limits = [
-    `${read(`${root}/cpu/cpu.cfs_quota_us`)} ${read(`${root}/cpu/cpu.cfs_period_us`)}`,
-  ]
-  const own = /^0::(.*?)\/?$/m.exec(read('/proc/self/cgroup'))?.[1] ?? ''
-  for (let path = root + own; path.startsWith(root); path = dirname(path)) {
-    limits.push(read(`${path}/cpu.max`))
-  }
-  const cores = limits.map((text) => text.split(/\s+/, 2).map(Number)).map(([a, b]) => a! / b!)
-  return Math.min(...cores.filter((count) => count > 0))
 }
 
 const textOf = (path: string) => systemText(path) ?? ''

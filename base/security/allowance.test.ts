@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Allowance } from './allowance.ts'
 
 describe('base/security/allowance', () => {
@@ -12,9 +12,9 @@ describe('base/security/allowance', () => {
     assert.equal(allowance.waitMs(605), 0)
   })
 
-  it('holds a well-behaved client to the average rate for any request pattern', () => {
+  it('holds a well-behaved client to the average rate for any request pattern', async () => {
     const uses = fc.array(fc.tuple(fc.integer({ min: 1, max: 5000 }), fc.nat(300)))
-    fc.assert(
+    await fc.assert(
       fc.property(uses, fc.boolean(), (asked, tries) => {
         const allowance = new Allowance(1000, 2000)
         let nowMs = 0

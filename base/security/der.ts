@@ -17,7 +17,7 @@ const LENGTH_BYTES_MAX = 4
 /** Parses the consecutive values in `bytes`. Throws `DerError`. */
 export function itemsOf(bytes: Buffer): DerItem[] {
   const items: DerItem[] = []
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const tag = bytes[at]!
     const first = bytes[at + 1]
     const lengthBytes = first !== undefined && first > 0x80 ? first - 0x80 : 0

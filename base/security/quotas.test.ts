@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   type Match,
   normalAddress,
@@ -49,7 +49,7 @@ function reference(rules: readonly Rule[], user: string, clientId: string): Matc
 }
 
 describe('base/security/quotas', () => {
-  it("resolves quotas in Kafka's order of precedence", () => {
+  it("resolves quotas in Kafka's order of precedence", async () => {
     const name = fc.option(fc.constantFrom(...NAMES.slice(1)), { nil: null })
     const rule = fc.record(
       { user: name, 'client-id': name, perSecond: fc.integer({ min: 1, max: 99 }) },
@@ -60,7 +60,7 @@ describe('base/security/quotas', () => {
       maxLength: 12,
     })
     const client = fc.tuple(fc.constantFrom(...NAMES.slice(1)), fc.constantFrom(...NAMES))
-    fc.assert(
+    await fc.assert(
       fc.property(rules, client, (given, [user, clientId]) => {
         const table = new QuotaTable(
           given.map(({ perSecond, ...entity }) => [quotaKey(entity), new Map([[RATE, perSecond]])]),

@@ -46,7 +46,7 @@ export class SimTree {
   find(path: string): SimNode | undefined {
     let node: SimNode | undefined = this.#root
     // Splits the path like `partsOf`, but without allocating an array, because this is a hot path.
-    for (let from = 0; from < path.length; ) {
+    for (let from = 0; from < path.length;) {
       const slash = path.indexOf('/', from)
       const to = slash < 0 ? path.length : slash
       const name = path.slice(from, to)

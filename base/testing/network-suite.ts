@@ -129,7 +129,7 @@ function bytesTests(deps: () => NetworkUnderTest, pair: MakePair): void {
     const random = new SimRandom('network')
     const sent = [client, server].map((end) => {
       const bytes = random.bytes(LARGE_BYTES)
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const size = 1 + random.below(200_000)
         end.connection?.write([bytes.subarray(at, at + size)])
         at += size

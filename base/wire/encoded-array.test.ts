@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { EncodedArray } from './encoded-array.ts'
 import { offsetFetch } from './messages/09-offset-fetch.ts'
 import { listGroups } from './messages/16-list-groups.ts'
@@ -8,7 +8,7 @@ import { ELEMENTS_MAX, REQUEST_ELEMENTS_MAX, WireError } from './reader.ts'
 import { GatheringWriter } from './writer.ts'
 
 describe('base/wire: long arrays', () => {
-  it('writes the same bytes for an encoded array as for a plain one', () => {
+  it('writes the same bytes for an encoded array as for a plain one', async () => {
     const counts = fc.oneof(fc.nat(800), fc.constantFrom(0, 16, 17, 255, 256, 257, 512))
     const property = fc.property(counts, fc.nat(5), fc.string(), (count, version, name) => {
       const groups = Array.from({ length: count }, (_, at) => ({
@@ -27,7 +27,7 @@ describe('base/wire: long arrays', () => {
         assert.deepEqual(Buffer.concat([...writer.parts, writer.finish()]), expected)
       }
     })
-    fc.assert(property, { numRuns: 25 })
+    await fc.assert(property, { numRuns: 25 })
   })
 
   it('limits the elements below each entry of a long list separately', () => {

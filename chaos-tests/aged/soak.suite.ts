@@ -85,7 +85,7 @@ describe('a cluster with fast rolls, whose clients, groups and topics come and g
     const errors: unknown[] = []
     let visits = 0
     try {
-      for (const startedMs = Date.now(); samples.length < SAMPLES; ) {
+      for (const startedMs = Date.now(); samples.length < SAMPLES;) {
         const visiting = visit(group.bootstrap.split(','), `visit-${visits++}`).catch((error) => {
           if (error instanceof assert.AssertionError) throw error
           errors.push(error)

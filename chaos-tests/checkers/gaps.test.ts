@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { gapsOf } from './gaps.ts'
 import type { Send } from './history.ts'
 import { sendAt } from './testing/entries.ts'
@@ -28,9 +28,9 @@ describe('chaos-tests/checkers/gaps', () => {
     assert.deepEqual(gaps(sendAt(0, undefined), sendAt(9000, 9010)), ['9000-9010'])
   })
 
-  it('agrees with a scan of every millisecond', () => {
+  it('agrees with a scan of every millisecond', async () => {
     const times = fc.array(fc.tuple(fc.nat(60), fc.nat(20)))
-    fc.assert(
+    await fc.assert(
       fc.property(times, (pairs) => {
         const sends = pairs.map(([startMs, forMs]) => sendAt(startMs, startMs + forMs))
         const expected: string[] = []

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { until } from '../../base/testing/until.ts'
 import { type ApiCluster, startApiCluster } from '../../http/testing/api-cluster.ts'
 import { bytes, type Client, connect, topic } from '../../libraries/client/client.ts'
@@ -158,7 +158,8 @@ describe('odradek/schemas: versions, types and permissions', () => {
   it('produces what it shows as the same key and the same data, with any version', async () => {
     const catalog = new Catalog(admin)
     for (const format of ['AVRO', 'PROTOBUF'] as const) {
-      for (const [at, chain] of fc.sample(chains(format), { numRuns: 3 }).entries()) {
+      const samples = await fc.sample(chains(format), { numRuns: 3 })
+      for (const [at, chain] of samples.entries()) {
         for (const part of PARTS) {
           const subject = `${format}${at}-${part}`
           await admin.call('PUT', `/config/${subject}`, { compatibility: 'NONE' })

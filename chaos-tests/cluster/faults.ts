@@ -62,7 +62,7 @@ const lastingFault =
   }
 
 async function starve(node: ServerProcess): Promise<void> {
-  for (const untilMs = performance.now() + LASTING_MS; performance.now() < untilMs; ) {
+  for (const untilMs = performance.now() + LASTING_MS; performance.now() < untilMs;) {
     node.signal('SIGSTOP')
     await sleep(500)
     node.signal('SIGCONT')

@@ -19,7 +19,7 @@ export function seeded(seed: number): Draw {
 export function filesOf(directory: string): string[] {
   const found: string[] = []
   for (const entry of readdirSync(directory, { withFileTypes: true, recursive: true })) {
-    const path = join(entry.parentPath ?? entry.path, entry.name)
+    const path = join(entry.parentPath, entry.name)
     if (entry.isFile() && entry.name !== '.lock' && sizeOf(path) > 0) found.push(path)
   }
   return found.sort()

@@ -81,7 +81,7 @@ for (const kind of ['tmpfs', 'ext4'] as const) {
     /** Produces until writes keep failing, then fills the remaining blocks with a file. */
     async function fill(topic: string): Promise<number> {
       let end = 0
-      for (let rejected = 0; rejected < 5; ) {
+      for (let rejected = 0; rejected < 5;) {
         const { error, offset } = await produce(topic)
         if (error === 0) end = offset + 1
         else {
@@ -124,7 +124,7 @@ for (const kind of ['tmpfs', 'ext4'] as const) {
         const trying = (async () => {
           while (!isOver && (await produce('first')).error !== 0) await sleep(5)
         })()
-        const { responses }: { responses: readonly { errorCode: number }[] } = await cluster.askAny(
+        const deleted: { responses: readonly { errorCode: number }[] } = await cluster.askAny(
           deleteTopics,
           () => ({
             topics: [{ name, topicId: ZERO_UUID }],
@@ -132,7 +132,7 @@ for (const kind of ['tmpfs', 'ext4'] as const) {
             timeoutMs: 20_000,
           }),
         )
-        assert.equal(responses[0]?.errorCode, 0, `failed to delete ${name}`)
+        assert.equal(deleted.responses[0]?.errorCode, 0, `failed to delete ${name}`)
         const limit = setTimeout(() => {
           isOver = true
         }, 30_000)

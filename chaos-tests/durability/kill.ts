@@ -90,7 +90,7 @@ async function startConfluentLoad(server: ServerProcess): Promise<LoadOfRecords>
 async function readPartition(port: number, partition: number): Promise<[number, string][]> {
   const { frame, offsetPosition } = fetchFrame(TOPIC, partition, 1024 * 1024)
   const found: [number, string][] = []
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     frame.writeBigInt64BE(BigInt(offset), offsetPosition)
     const response = await ask(port, frame)
     if (response === undefined) throw new Error('no response to Fetch')

@@ -122,7 +122,7 @@ function valuesInSegment(dataDirectory: string, partition: number): Map<number, 
   const bytes = readFileSync(join(dataDirectory, `${TOPIC}-${partition}`, `${'0'.repeat(20)}.log`))
   const values = new Map<number, string>()
   try {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const end = at + 12 + bytes.readUInt32BE(at + 8)
       for (const { offset, value } of decodeBatches(bytes, at, end)) values.set(offset, `${value}`)
       at = end

@@ -37,7 +37,7 @@ export async function readAround(port: number, options: ReadingOptions): Promise
   const { start, end, perBatch, onRecord } = options
   const { frame, offsetPosition } = fetchFrame(options.topic, options.partition, FETCH_BYTES)
   let rejected = 0
-  for (let offset = start; offset < end; ) {
+  for (let offset = start; offset < end;) {
     frame.writeBigInt64BE(BigInt(offset), offsetPosition)
     // A broker that finds corruption partway through a large response closes the connection
     // (decision 15). The broker then knows which range is corrupt, so the retry gets a response.

@@ -51,7 +51,7 @@ async function outcomeOf(pair: SimPair): Promise<string> {
 }
 
 async function writeFor({ source, cluster }: SimPair, durationMs: number): Promise<void> {
-  for (const endMs = cluster.nowMs + durationMs; cluster.nowMs < endMs; ) {
+  for (const endMs = cluster.nowMs + durationMs; cluster.nowMs < endMs;) {
     await source.send(TOPIC, keyed(2))
     await source.cluster.pause(50)
   }

@@ -44,7 +44,7 @@ export async function runInterrupted(
   afterRun?: (output: string) => Promise<void>,
 ): Promise<void> {
   const seen = new Set<string>()
-  for (let isOver = false; !isOver; ) {
+  for (let isOver = false; !isOver;) {
     const { size } = seen
     const output = await runCommand(pair, invocation, (change) => seen.add(change).size > size)
     await pair.pause(100)

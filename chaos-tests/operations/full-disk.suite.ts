@@ -66,7 +66,7 @@ describe('operations/full-disk', () => {
   async function read(): Promise<Map<number, string>> {
     const found = new Map<number, string>()
     const { frame, offsetPosition } = fetchFrame(TOPIC, 0, 1024 * 1024)
-    for (let offset = 0; ; ) {
+    for (let offset = 0; ;) {
       frame.writeBigInt64BE(BigInt(offset), offsetPosition)
       const response = await ask(server!.ports.kafka, frame)
       assert.ok(response !== undefined, 'the node did not respond')

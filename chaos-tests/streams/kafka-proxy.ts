@@ -57,7 +57,7 @@ export class KafkaProxy {
     this.#sockets.add(from)
     let received = Buffer.alloc(0)
     from.setNoDelay()
-    from.on('data', (bytes) => {
+    from.on('data', (bytes: Buffer) => {
       received = Buffer.concat([received, bytes])
       while (received.length >= 4 && received.length >= 4 + received.readInt32BE(0)) {
         const end = 4 + received.readInt32BE(0)

@@ -348,7 +348,7 @@ function requestTests(): void {
     try {
       const consumer = new Fetcher(cluster, { startAt: 'earliest', onFailure })
       await consumer.assign([{ topic: 'quota-in', partition: 0 }])
-      for (let count = 0; count < 20; ) count += (await consumer.poll()).length
+      for (let count = 0; count < 20;) count += (await consumer.poll()).length
     } finally {
       await cluster.close()
     }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { UserError } from '../../base/errors.ts'
 import { restartChecks } from '../../http/cluster/restart-check.ts'
 import type { Restarts } from '../client/restart-checks.ts'
@@ -88,7 +88,7 @@ const healthy = (count: number, partitions: Model['partitions'] = []): Model => 
 /** Runs a rollout in which every new pod ends up in `condition`. Returns the replaced nodes. */
 async function roll(start: Model, condition: Condition, allowsDowntime = false) {
   const replaced: number[] = []
-  for (let model = start; ; ) {
+  for (let model = start; ;) {
     const step = await stepIn(model, allowsDowntime)
     if (step.kind === 'done' || step.kind === 'wait') return { replaced, end: step.kind }
     replaced.push(...step.pods.map(({ nodeId }) => nodeId))
@@ -98,7 +98,7 @@ async function roll(start: Model, condition: Condition, allowsDowntime = false) 
 
 describe('cli/deploy/rollout', () => {
   it('never stops a node that the quorum or a writable partition needs', async () => {
-    const property = fc.asyncProperty(models, async (model) => {
+    const property = fc.property(models, async (model) => {
       const step = await stepIn(model)
       if (step.kind === 'done' || step.kind === 'wait') return
       assert.ok(step.pods.every(({ isOutdated }) => isOutdated))

@@ -1,5 +1,4 @@
 /** Chooses the source's ACLs by the resources that they match, whichever users they name. */
-import { groupBy } from '../../base/group-by.ts'
 import { type Acl, OPERATIONS } from '../../base/security/acls.ts'
 import { AclSet, containsAny, isAllow, isOn, type Pattern } from './acl-set.ts'
 
@@ -34,7 +33,7 @@ export function chooseAcls(theirs: AclSet, ours: AclSet, { moving, others, hasOw
 /** Returns a test for the ACLs that would undo a deletion which the source has not made too. */
 export function undoesAny(deleted: readonly Acl[], theirs: AclSet): (acl: Acl) => boolean {
   const revoked = new AclSet(deleted.filter((acl) => theirs.implies(acl)))
-  const allowed = groupBy(revoked.valid.filter(isAllow), ({ principal }) => principal)
+  const allowed = Map.groupBy(revoked.valid.filter(isAllow), ({ principal }) => principal)
   return (acl) => {
     const wider = new AclSet([acl])
     return (

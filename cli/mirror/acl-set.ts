@@ -1,6 +1,5 @@
 /** The ACLs of one cluster, and the part of them that concerns only the resources that move. */
 
-import { groupBy } from '../../base/group-by.ts'
 import {
   type Acl,
   ANY,
@@ -108,7 +107,7 @@ export class AclSet {
     this.invalid = acls.filter((acl) => validationError(acl) !== undefined)
     this.absence = absence
     this.mayBeOpen = mayBeOpen
-    this.#byPattern = groupBy(this.valid, keyOf)
+    this.#byPattern = Map.groupBy(this.valid, keyOf)
   }
 
   static async read(side: Side): Promise<AclSet> {

@@ -2,7 +2,6 @@
 import { createHash } from 'node:crypto'
 import { forEachConcurrently } from '../../base/concurrency.ts'
 import { UserError } from '../../base/errors.ts'
-import { groupBy } from '../../base/group-by.ts'
 import { counted } from '../../base/units.ts'
 import type { MirrorGroup, MirrorStatus, ReturnNotes } from '../../base/wire/messages/mirror.ts'
 import { readConfigs } from '../../libraries/client/admin/configs.ts'
@@ -163,7 +162,7 @@ async function measure(
   const sourceEnds = await settledEnds(source.requests, names)
   const anchors = new Map(status.anchors.map((one) => [placeOf(one.topic, one.partition), one]))
   const allNotes = new Map(status.returnNotes.map((one) => [one.topic, one]))
-  const positions = groupBy(
+  const positions = Map.groupBy(
     groups.flatMap(({ groupId, topics }) => topics.map((topic) => ({ groupId, ...topic }))),
     ({ name }) => name,
   )

@@ -1,7 +1,6 @@
 /** odradek mirror back */
 import { forEachConcurrently } from '../../base/concurrency.ts'
 import { UserError } from '../../base/errors.ts'
-import { groupBy } from '../../base/group-by.ts'
 import { counted } from '../../base/units.ts'
 import type { MirrorGroup, MirrorStatus } from '../../base/wire/messages/mirror.ts'
 import { alterConfigs, readConfigs } from '../../libraries/client/admin/configs.ts'
@@ -48,7 +47,7 @@ export async function back(
   const { moving } = planned
   await expectNoMembers(sides, planned)
   await planned.schemas?.copy()
-  for (const [isRenumbered, some] of groupBy(moving, (topic) => topic.isRenumbered)) {
+  for (const [isRenumbered, some] of Map.groupBy(moving, (topic) => topic.isRenumbered)) {
     const topics = some.map(({ name }) => namedTopic(name, { renumbered: String(isRenumbered) }))
     await changeMirror(here.requests, isRenumbered ? 'return-renumbered' : 'return', {
       mirrorId,
@@ -91,12 +90,14 @@ export async function back(
 
 /** An application whose topic has stayed here would start on stale or missing records. */
 function remainingSteps({ leftBehind }: BackPlan): string[] {
-  return [...groupBy(leftBehind, ({ theirs }) => theirs !== undefined)].map(([isStale, topics]) => {
-    const remedy = isStale
-      ? 'The source has other records in them; if those are stale, delete the topics there'
-      : 'If the applications need them, select them with `odradek mirror create --topics`'
-    return `not moved back: ${namesOf(topics).join(', ')}. ${remedy}, and run this command again`
-  })
+  return [...Map.groupBy(leftBehind, ({ theirs }) => theirs !== undefined)].map(
+    ([isStale, topics]) => {
+      const remedy = isStale
+        ? 'The source has other records in them; if those are stale, delete the topics there'
+        : 'If the applications need them, select them with `odradek mirror create --topics`'
+      return `not moved back: ${namesOf(topics).join(', ')}. ${remedy}, and run this command again`
+    },
+  )
 }
 
 /** Returns a plan that the user has seen, and that was computed while its topics were quiet. */
@@ -244,7 +245,7 @@ async function backlogsOf(
   { here, source }: Sides,
   { moving, groups }: BackPlan,
 ): Promise<Backlog[]> {
-  const positions = groupBy(positionsOf(groups), ({ place }) => place)
+  const positions = Map.groupBy(positionsOf(groups), ({ place }) => place)
   const backlogs: Backlog[] = []
   await forEachConcurrently(moving, CONCURRENT_REQUESTS, async (moved) => {
     const { name: topic, state, isRenumbered } = moved

@@ -1,6 +1,5 @@
 /** Reads the groups of a cluster, with their positions in some topics. */
 import { forEachConcurrently } from '../../base/concurrency.ts'
-import { groupBy } from '../../base/group-by.ts'
 import {
   COORDINATOR_NOT_AVAILABLE,
   GROUP_ID_NOT_FOUND,
@@ -77,7 +76,7 @@ async function positionsOf(
   }
   const rows = (await read().catch(unlessDeleted)) ?? []
   const known = rows.filter(({ topic, offset }) => wanted.has(topic) && offset >= 0)
-  const topics = [...groupBy(known, ({ topic }) => topic)].map(([name, row]) => ({
+  const topics = [...Map.groupBy(known, ({ topic }) => topic)].map(([name, row]) => ({
     name,
     partitions: row.map(({ partition, offset, metadata }) => ({ partition, offset, metadata })),
   }))

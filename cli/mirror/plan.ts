@@ -1,7 +1,6 @@
 /** The plan that a mirror command prints before it changes anything, and the topics in it. */
 
 import { forEachConcurrently } from '../../base/concurrency.ts'
-import { groupBy } from '../../base/group-by.ts'
 import { SHARE_TOPICS, timerGroupOf } from '../../base/wire/queue/share-topics.ts'
 import { alterConfigs, readConfigs } from '../../libraries/client/admin/configs.ts'
 import { ask } from '../confirm.ts'
@@ -36,7 +35,7 @@ export interface Note {
 
 /** Returns a line for each distinct remark, with its topics. */
 export const linesOf = (notes: readonly Note[]): string[] =>
-  [...groupBy(notes, ({ text }) => text)]
+  [...Map.groupBy(notes, ({ text }) => text)]
     .map(([text, row]) => `${text}: ${namesOf(row).sort().join(', ')}`)
     .sort()
 

@@ -109,7 +109,7 @@ async function* batchesOf({ cluster }: Side, backlog: Backlog, endOffset: number
   const fetcher = new Fetcher(cluster, { ...options, startAt: 'earliest' })
   await fetcher.assign([{ topic, partition, offset }])
   const position = () => fetcher.positions()[0]!.offset
-  for (let idlePolls = 0; position() < endOffset; ) {
+  for (let idlePolls = 0; position() < endOffset;) {
     const before = position()
     for (const fetched of await fetcher.pollBatches()) {
       const { source } = fetched

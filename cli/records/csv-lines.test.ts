@@ -1,6 +1,6 @@
 /** Tests CSV in the forms in which spreadsheets save it, and the fields that are taken from it. */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { parseSchema } from '../../libraries/schemas/formats.ts'
 import { type CsvOptions, csvLinesOf } from './csv-lines.ts'
 import { withFields } from './record-fields.ts'
@@ -32,7 +32,7 @@ describe('cli/records/csv-lines', () => {
       size: fc.integer({ min: 1, max: 50 }),
     })
     return fc.assert(
-      fc.asyncProperty(form, async ({ notes, delimiter, end, encoding, size, ...flags }) => {
+      fc.property(form, async ({ notes, delimiter, end, encoding, size, ...flags }) => {
         const quoted = (cell: string) =>
           flags.isQuoted || /[,;\t|"\n]/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell
         const table = [['id', 'a, b'], ...notes.map((note) => ['007', note])]
@@ -116,7 +116,7 @@ describe('cli/records/csv-lines', () => {
       size: fc.integer({ min: 1, max: 50 }),
     })
     return fc.assert(
-      fc.asyncProperty(form, async ({ names, at, delimiter, quote, size }) => {
+      fc.property(form, async ({ names, at, delimiter, quote, size }) => {
         const title = names.map((_, column) => (column === at % names.length ? 'My title' : ''))
         const file = [title, names, names.map(() => '1')]
           .map((row) => row.map((cell) => quote + cell + quote).join(delimiter))
@@ -141,7 +141,7 @@ describe('cli/records/csv-lines', () => {
       size: fc.integer({ min: 1, max: 50 }),
     })
     return fc.assert(
-      fc.asyncProperty(form, async ({ above, blankCount, size }) => {
+      fc.property(form, async ({ above, blankCount, size }) => {
         const file = `${above}\n${'\n'.repeat(blankCount)}a,b,c\n1,2,3\n`
         const { rows, problem } = await read(file, {}, size)
         assert.deepEqual(rows, [])
@@ -171,7 +171,7 @@ describe('cli/records/csv-lines', () => {
       size: fc.integer({ min: 1, max: 50 }),
     })
     return fc.assert(
-      fc.asyncProperty(form, async ({ first, others, cells, delimiter, size }) => {
+      fc.property(form, async ({ first, others, cells, delimiter, size }) => {
         const names = [first, ...others]
         const table = cells.map((cell) => [cell, ...others.map(() => 'x')])
         const file = [names, ...table].map((row) => row.join(delimiter)).join('\n')

@@ -128,7 +128,7 @@ async function* rowsOf(
 
 /** Reads at least the first line that is not blank. */
 async function readHeader(chunks: AsyncIterator<Buffer>) {
-  for (let head = BLANK; head.length <= HEADER_BYTES_MAX; ) {
+  for (let head = BLANK; head.length <= HEADER_BYTES_MAX;) {
     const { value, done } = await chunks.next()
     if (!done) head = Buffer.concat([head, value])
     const text = head.toString().trimStart()

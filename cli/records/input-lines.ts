@@ -93,7 +93,6 @@ function converterOf(charset: string): (chunk?: Buffer) => Iterable<Buffer> {
   // A fatal decoder does not tell where it has failed.
   const [strict, loose] = [new TextDecoder(charset, { fatal: true }), new TextDecoder(charset)]
   return function* (chunk) {
-    // Without `stream`, Node 20 reads windows-1252 as Latin-1.
     const mode = { stream: chunk !== undefined }
     const text = loose.decode(chunk, mode)
     try {

@@ -215,7 +215,7 @@ export class StoredLog {
         const bounds = { acceptedBytes: file.size(), nextOffset: Number.POSITIVE_INFINITY }
         let offset = 0
         let segmentOffset: number | undefined = file.baseOffset
-        for (let at = 0; at < bounds.acceptedBytes; ) {
+        for (let at = 0; at < bounds.acceptedBytes;) {
           const batch = batchAt(file, at)
           if (batch !== undefined) {
             yield { bytes: batch, segmentOffset, followsCorruption }

@@ -12,7 +12,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { UserError } from '../../base/errors.ts'
 import { until } from '../../base/testing/until.ts'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
@@ -93,7 +93,7 @@ describe('cli/restore/target-topic', () => {
     await withCluster(at(nodes.bootstrap), async (cluster) => {
       let count = 0
       const records = fc.array(record, { minLength: 1, maxLength: 4 })
-      const property = fc.asyncProperty(records, settings, async (shapes, given) => {
+      const property = fc.property(records, settings, async (shapes, given) => {
         const sent = shapes.map((one) => {
           return { ...one, timestampMs: Math.round(Date.now() + one.days * DAY_MS) }
         })

@@ -82,6 +82,6 @@ describe('cli/server/block-watch', () => {
     })
     assert.equal(status, 0)
     // The child process competes for connections until it has been told that the stall is over.
-    for (let inRow = 0; inRow < 20; ) inRow = (await isServed(clientPort)) ? inRow + 1 : 0
+    for (let inRow = 0; inRow < 20;) inRow = (await isServed(clientPort)) ? inRow + 1 : 0
   })
 })

@@ -154,7 +154,7 @@ ${more}`),
       'x509 -req -in request -sha1 -CA signer.pem -set_serial 1 -extfile names',
     )
     const keystore = `ssl.keystore.location=${write('weak.pem', key + signed)}`
-    // Node 20 rejects the certificate, but Node 24 leaves the decision to the peer.
+    // Some builds of OpenSSL reject the certificate, and others leave the decision to the peer.
     const check = (open: () => unknown, message: RegExp) => {
       try {
         tls.createSecureContext({ key, cert: signed })

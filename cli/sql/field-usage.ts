@@ -128,7 +128,7 @@ export class FieldUsage {
     }
     // Each pass follows the aliases one step further.
     const count = () => USES.reduce((sum, use) => sum + usage.#roles[use].size, 0)
-    for (let known = -1; known < count(); ) {
+    for (let known = -1; known < count();) {
       known = count()
       usage.#visit(trees, 'passed')
     }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { isUtf8 } from 'node:buffer'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { shortOrLong } from '../../base/testing/test-run.ts'
 import { parseJson } from '../../libraries/schemas/json-text.ts'
 import { JsonProjection } from './json-projection.ts'
@@ -15,7 +15,7 @@ function parsed(bytes: Buffer): object | undefined {
 }
 
 describe('cli/sql/json-projection', () => {
-  it('accepts the objects that a parser accepts, and finds the same members and types', () => {
+  it('accepts what a parser accepts, and finds the same members and types', async () => {
     const names = fc.constantFrom('a', 'aaaa', 'bb', 'aé\n', 'c\x01')
     const values = fc.oneof(
       fc.jsonValue({ maxDepth: 2 }),
@@ -52,6 +52,6 @@ describe('cli/sql/json-projection', () => {
         assert.deepEqual(ours.type(), theirs.type())
       },
     )
-    fc.assert(property, { numRuns: shortOrLong(500, 30_000) })
+    await fc.assert(property, { numRuns: shortOrLong(500, 30_000) })
   })
 })

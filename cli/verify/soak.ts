@@ -43,7 +43,7 @@ export async function soak(
   options: SoakOptions,
   periodMs = PERIOD_MS,
 ): Promise<{ traffic: TrafficReport; problems: Problem[] }> {
-  for (let total: TrafficReport | undefined; ; ) {
+  for (let total: TrafficReport | undefined; ;) {
     const { traffic, problems } = await new Period(cluster, {
       ...options,
       durationMs: Math.min(periodMs, options.durationMs - (total?.durationMs ?? 0)),
@@ -105,7 +105,7 @@ class Period {
     this.#traffic.consume(name)
     this.#traffic.produce(() => this.#state === 'running')
     for (const repetition of this.#repetitions) void this.#repeat(repetition)
-    for (let dueMs = PROGRESS_MS; this.#durationMs < durationMs && !signal.aborted; ) {
+    for (let dueMs = PROGRESS_MS; this.#durationMs < durationMs && !signal.aborted;) {
       if (this.#durationMs >= dueMs) {
         onProgress(this.#report(this.#traffic.tally.lag))
         dueMs += PROGRESS_MS
@@ -146,7 +146,7 @@ class Period {
     const waiting = () => this.#repetitions.filter((one) => one.waitingSinceMs !== undefined)
     const isBusy = () => traffic.isSending || traffic.tally.lag > 0 || waiting().length > 0
     this.#state = 'finishing'
-    for (const sinceMs = this.#nowMs; isBusy() && this.#nowMs - sinceMs < this.#limitMs; ) {
+    for (const sinceMs = this.#nowMs; isBusy() && this.#nowMs - sinceMs < this.#limitMs;) {
       if (traffic.isSending) this.#notePause('write', traffic.takePauseMs())
       await this.#cluster.pause(TICK_MS)
     }

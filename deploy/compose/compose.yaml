@@ -9,7 +9,7 @@ x-node: &node
     context: ../..
     dockerfile: deploy/docker/Dockerfile
     args:
-      BASE: ${BASE:-node:24-bookworm-slim}
+      BASE: ${BASE:-node:26-bookworm-slim}
   image: ${ODRADEK_IMAGE:-odradek:local}
   init: true
   restart: unless-stopped

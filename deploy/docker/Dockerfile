@@ -1,7 +1,7 @@
 # The image of an Odradek node. Build it from the root of the repository:
 #   docker build -f deploy/docker/Dockerfile -t odradek:local .
-# BASE is the build image, which needs npm and Node 20.19 or newer. RUNTIME needs only Node.
-ARG BASE=node:24-bookworm-slim
+# BASE is the build image, which needs npm and Node 26.1 or newer. RUNTIME needs only Node.
+ARG BASE=node:26-bookworm-slim
 ARG RUNTIME=${BASE}
 
 FROM ${BASE} AS build

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { until } from '../../base/testing/until.ts'
 import { offsetCommit } from '../../base/wire/messages/08-offset-commit.ts'
 import { lookUpCoordinator } from '../../libraries/client/coordinator.ts'
@@ -54,7 +54,7 @@ describe('http/cluster/groups', () => {
       ),
       limit: fc.integer({ min: 1, max: 30 }),
     })
-    const property = fc.asyncProperty(requests, async (request) => {
+    const property = fc.property(requests, async (request) => {
       const matching = groups.filter(
         ({ group, topic }) =>
           group.includes(request.search.toLowerCase()) && topic === (request.topic ?? topic),

@@ -3,7 +3,6 @@
  * leaders hold, so that it also finds hanging transactions, which only the leaders know (KIP-664).
  */
 
-import { groupBy } from '../../base/group-by.ts'
 import { counted } from '../../base/units.ts'
 import { COORDINATOR_NOT_AVAILABLE } from '../../base/wire/errors.ts'
 import { TRANSACTIONS_TOPIC } from '../../kafka/coordinator/transaction/records.ts'
@@ -152,7 +151,7 @@ export async function listTransactions(
       return { ...one, ...extentOf(range) }
     }),
   }))
-  const hanging = [...groupBy(orphans, (one) => one.producerId)].map(([producerId, some]) => ({
+  const hanging = [...Map.groupBy(orphans, (one) => one.producerId)].map(([producerId, some]) => ({
     transactionalId: null,
     producerId: String(producerId),
     producerEpoch: some[0]!.producerEpoch,
@@ -187,13 +186,13 @@ export async function listTransactions(
  */
 async function waitingGroups(cluster: UserCluster, ranges: readonly OpenRange[]) {
   type Start = { topic: string; partition: number; firstOffset: number | string | null }
-  const partitions = [...groupBy(ranges, (one) => `${one.topic}/${one.partition}`).values()].map(
-    (same) => same.reduce((a, b) => (a.firstOffset <= b.firstOffset ? a : b)),
-  )
+  const partitions = [
+    ...Map.groupBy(ranges, (one) => `${one.topic}/${one.partition}`).values(),
+  ].map((same) => same.reduce((a, b) => (a.firstOffset <= b.firstOffset ? a : b)))
   const nodes = partitions.length === 0 ? [] : cluster.liveNodes
   const { results } = await cluster.askAll(WAITING_GROUPS, { partitions }, nodes)
   const keyOf = (one: Start) => `${one.topic}/${one.partition}/${one.firstOffset}`
-  const waiting = groupBy([...results.values()].flat(), keyOf)
+  const waiting = Map.groupBy([...results.values()].flat(), keyOf)
   return (starts: readonly Start[]): string[] => {
     const blocked = starts.flatMap((one) => waiting.get(keyOf(one)) ?? [])
     return [...new Set(blocked.map(({ group }) => group))].sort()

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { diffLines } from './line-diff.ts'
 
 describe('http/console/line-diff', () => {
-  it('contains both texts, and marks only the lines that an insertion added', () => {
+  it('contains both texts, and marks only the lines that an insertion added', async () => {
     const lines = fc.array(fc.constantFrom('a', 'b', 'c', 'd'))
     const property = fc.property(lines, lines, (before, after) => {
       const without = (change: string) =>
@@ -12,6 +12,6 @@ describe('http/console/line-diff', () => {
       const mixed = before.flatMap((line, at) => [line, ...after.slice(at, at + 1)])
       assert.ok(diffLines(before, mixed).every(({ change }) => change !== 'removed'))
     })
-    fc.assert(property)
+    await fc.assert(property)
   })
 })

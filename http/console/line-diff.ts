@@ -50,7 +50,7 @@ export function diffLines(before: readonly string[], after: readonly string[]): 
   }
   const same = (text: string): DiffLine => ({ change: 'same', text })
   const lines = after.slice(0, start).map(same)
-  for (let [i, j] = [start, start]; i < endA || j < endB; ) {
+  for (let [i, j] = [start, start]; i < endA || j < endB;) {
     if (i < endA && j < endB && a[i] === b[j]) {
       lines.push(same(after[j++]!))
       i++

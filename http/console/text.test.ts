@@ -1,7 +1,7 @@
 /** The pure functions that turn values into text and URLs. */
 
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { commandOf } from '../../base/shell-command.ts'
 import { jsonTokens } from '../api/display.ts'
 import {
@@ -67,8 +67,8 @@ describe('console/text', () => {
 })
 
 describe('console: forms', () => {
-  it('reads every number as the console prints it, and guesses at nothing else', () => {
-    fc.assert(
+  it('reads every number as the console prints it, and guesses at nothing else', async () => {
+    await fc.assert(
       fc.property(fc.maxSafeInteger(), (value) => parseNumber(` ${count(value)}`) === value),
     )
     const texts = ['0.5', '1 000', '', '0,5', '0,500', '1,00', '1e3', '0x10']
@@ -86,10 +86,10 @@ describe('console: forms', () => {
 describe('console: commands in advice', () => {
   const options = ['-b', '[::1]:9092', '--command-config', 'secrets/client.properties']
 
-  it('get the options that reach the cluster, whatever names they have', () => {
+  it('get the options that reach the cluster, whatever names they have', async () => {
     const unit = fc.constantFrom('-', ' -- ', ' ', "'", '"', '\\', 'a')
     const name = fc.string({ unit, minLength: 1 })
-    fc.assert(
+    await fc.assert(
       fc.property(name, name, (group, topic) => {
         const command = (more: readonly string[]) =>
           commandOf('odradek group reset', [group], [`--topic=${topic}`, ...more])

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import avsc from 'avsc'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { httpTransport } from '../../libraries/schemas/http-transport.ts'
 import { jsonTokens } from '../api/display.ts'
@@ -109,7 +109,7 @@ describe('http/decoder: filters', () => {
       fc.nat(30),
     )
     await fc.assert(
-      fc.asyncProperty(cases, async ([data, indent, at, length]) => {
+      fc.property(cases, async ([data, indent, at, length]) => {
         const stored = JSON.stringify({ ...data, hidden: 'a\u202eb' }, null, indent)
         const tokens = jsonTokens(stored, false).map(({ text }) => text)
         const line = tokens.join('').replace('\u202e', 'U+202E')

@@ -55,7 +55,7 @@ function batchesOf({ fetched, fromOffset, toOffset, isBackward }: Job): Buffer[]
   const batches: Buffer[] = []
   for (const { bytes, aborted } of fetched) {
     const abortedBatches = new AbortedBatches(aborted)
-    for (let at = 0; at + RECORDS_AT <= bytes.length; ) {
+    for (let at = 0; at + RECORDS_AT <= bytes.length;) {
       const end = at + Math.max(batchSizeAt(bytes, at), RECORDS_AT)
       if (end > bytes.length) break
       const isData = !abortedBatches.has(bytes, at) && !isControlAt(bytes, at)

@@ -1,6 +1,5 @@
 /** Finds the most frequent keys among the newest records of a hot partition. */
 
-import { groupBy } from '../../base/group-by.ts'
 import { nameText } from '../../base/units.ts'
 import { MINUTE_MS } from '../../node/health/samples/series.ts'
 import { settled } from '../cluster/retries.ts'
@@ -34,7 +33,7 @@ export class FrequentKeys {
     const page = await settled(readPage(this.#reader, request, context))
     if (page instanceof HttpError) return undefined
     const text = [
-      ...groupBy(page.records, (record) => record.key?.reading?.text ?? record.key?.text),
+      ...Map.groupBy(page.records, (record) => record.key?.reading?.text ?? record.key?.text),
     ]
       .sort(([, a], [, b]) => b.length - a.length)
       .slice(0, NAMED_KEYS)

@@ -62,7 +62,7 @@ export function fetchBatches(cluster: UserCluster, from: FetchFrom): Promise<Fet
 
 function offsetAfter(bytes: Buffer): number | undefined {
   let offset: number | undefined
-  for (let at = 0; at + RECORDS_AT <= bytes.length; ) {
+  for (let at = 0; at + RECORDS_AT <= bytes.length;) {
     const end = at + Math.max(batchSizeAt(bytes, at), RECORDS_AT)
     if (end > bytes.length) break
     offset = lastOffsetAt(bytes, at) + 1

@@ -1,6 +1,5 @@
 /** Finds the dead letters of a share group that have been neither replayed nor discarded. */
 
-import { groupBy } from '../../base/group-by.ts'
 import { counted } from '../../base/units.ts'
 import { lookUpRanges } from '../../libraries/client/admin/offset-lookup.ts'
 import { ReplayMarks } from '../../libraries/client/admin/replay.ts'
@@ -137,7 +136,7 @@ export const totalOf = (ranges: readonly CountedRange[]): number =>
 const isExact = (ranges: readonly CountedRange[]) => ranges.every((one) => one.isExact)
 
 const byQueue = (ranges: readonly CountedRange[]) => [
-  ...groupBy(ranges, ({ range }) => range.queue),
+  ...Map.groupBy(ranges, ({ range }) => range.queue),
 ]
 
 /** Returns a text such as `2 failed jobs of queue a and up to 5 failed jobs of queue b`. */

@@ -58,7 +58,7 @@ describe('http/records', () => {
 
   async function allPages(request: RequestOf<'records'>): Promise<TopicRecord[]> {
     const records: TopicRecord[] = []
-    for (let cursor: string | undefined; ; ) {
+    for (let cursor: string | undefined; ;) {
       const page = await api.call('records', { ...request, cursor })
       assert.deepEqual(page.end.failures, [])
       records.push(...page.records)
@@ -94,7 +94,7 @@ describe('http/records', () => {
     const reader = new RecordReader(decoder, realRandom)
     const records: TopicRecord[] = []
     try {
-      for (let cursor: string | null | undefined; cursor !== null; ) {
+      for (let cursor: string | null | undefined; cursor !== null;) {
         const end = await reader.read({ topic: 'orders', from: 'oldest', cursor }, context, {
           matchesMax: 400,
           bytesMax: 1,
@@ -209,7 +209,7 @@ describe('http/records', () => {
     for (const from of ['newest', 'oldest'] as const) {
       const request = { topic: 'mixed', from, filter: 'value.n >= 0', limit: 13 }
       const totals = { matches: 0, unexamined: 0 }
-      for (let cursor: string | null | undefined; cursor !== null; ) {
+      for (let cursor: string | null | undefined; cursor !== null;) {
         const { end }: { end: ScanEnd } = await api.call('records', { ...request, cursor })
         totals.matches += end.matches
         totals.unexamined += end.unexaminedRecords

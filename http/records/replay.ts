@@ -1,6 +1,5 @@
 /** Verifies dead letters, and produces their jobs to their queues again. */
 
-import { groupBy } from '../../base/group-by.ts'
 import {
   addAgain,
   type QueueAccess,
@@ -39,7 +38,7 @@ export async function replayInOrder(
   context: ApiContext,
 ): Promise<{ jobs: Replay['jobs']; stoppedAt: number | undefined }> {
   context.cluster.topic(topic, 'read')
-  const distinct = groupBy(jobs, ({ partition, offset }) => `${partition}/${BigInt(offset)}`)
+  const distinct = Map.groupBy(jobs, ({ partition, offset }) => `${partition}/${BigInt(offset)}`)
   const requested = [...distinct.values()].map(([job]) => job!)
   const inLogOrder = requested.toSorted(
     (a, b) => a.partition - b.partition || Number(a.offset) - Number(b.offset),

@@ -17,7 +17,7 @@ export async function* jsonPieces(context: ScanContext, match: Match): AsyncGene
   const id = cluster.topic(view.topic, 'read').id
   const range = { partition, fromOffset: offset, toOffset: offset + 1, isBackward: false }
   const work = { ...view, ...range, filter: '', matchesMax: 1 }
-  for (let fromBytes = 0; fromBytes < sizeBytes; ) {
+  for (let fromBytes = 0; fromBytes < sizeBytes;) {
     const slice = { key: JSON.stringify([id, work]), fromBytes }
     // The batch is needed only if the process no longer has the JSON.
     let result = await decode({ ...work, slice, fetched: [] })

@@ -6,7 +6,6 @@
 
 import { createServer, type Server, type ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { groupBy } from '../../base/group-by.ts'
 
 /** A token of 64 KiB, which is the limit over SASL, and the cookies of a sign-on proxy. */
 export const HEADER_BYTES_MAX = 96 * 1024
@@ -90,7 +89,7 @@ export class Connections {
 }
 
 function largestGroup(entries: [string, Entry][], by: 'address' | 'client'): [string, Entry][] {
-  const groups = [...groupBy(entries, ([, entry]) => entry[by]).values()]
+  const groups = [...Map.groupBy(entries, ([, entry]) => entry[by]).values()]
   return groups.reduce((a, b) => (b.length > a.length ? b : a), [])
 }
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { FairShares } from './fair-shares.ts'
 
 describe('http/server/fair-shares', () => {
-  it('stays within its limits, and always serves an account that holds nothing', () => {
+  it('stays within its limits, and always serves an account that holds nothing', async () => {
     const step = fc.tuple(fc.nat(5), fc.integer({ min: 1, max: 4 }), fc.boolean())
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { size: 'large' }), (steps) => {
         const shares = new FairShares({ unit: 'units', total: 12, perAccount: 6 })
         const held = new Set<{ account: number; amount: number; release(): void }>()

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { UserError } from '../../base/errors.ts'
 import { editDistance, nearestName } from '../../base/suggest.ts'
 import { loadSettings, type SettingsSources } from './load.ts'
@@ -39,7 +39,7 @@ describe('kafka/config/load', () => {
     assert.ok(settings.notes.some((note) => note.startsWith('num.network.threads is accepted')))
   })
 
-  it('reports all problems together, and none that only follows from another', () => {
+  it('reports all problems together, and none that only follows from another', async () => {
     const secured = 'listeners=SASL_SSL://:9092\nsasl.enabled.mechanisms=PLAIN\n'
     const mistakes = [
       'zookeeper.connect=zookeeper:2181',
@@ -64,7 +64,7 @@ describe('kafka/config/load', () => {
         lines.flatMap(problemsOf).sort(),
       )
     })
-    fc.assert(property, { numRuns: 20 })
+    await fc.assert(property, { numRuns: 20 })
     assert.doesNotMatch(errorOf('listener=A://:1\nadvertised.listeners=A://a:1'), /\n/)
     assert.doesNotMatch(errorOf('ssl.keystor.kye=-----BEGIN\nhush\nhush=='), /hush/)
   })

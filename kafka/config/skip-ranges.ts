@@ -2,7 +2,6 @@
  * The topic setting that lists corrupt offset ranges to skip when no replica has an intact copy.
  */
 
-import { groupBy } from '../../base/group-by.ts'
 import type { CorruptRange } from '../../storage/log/segment/corrupt-ranges.ts'
 import type { Validator } from './definition.ts'
 
@@ -18,7 +17,7 @@ export function parseSkipRange(text: string): (CorruptRange & { partition: numbe
 
 export function rangesByPartition(texts: readonly string[]): Map<number, CorruptRange[]> {
   const ranges = texts.flatMap((text) => parseSkipRange(text) ?? [])
-  return groupBy(ranges, ({ partition }) => partition)
+  return Map.groupBy(ranges, ({ partition }) => partition)
 }
 
 export const skipRanges: Validator = {

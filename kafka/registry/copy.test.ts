@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { type CopyDeps, RegistryCopy } from './copy.ts'
 import { type RegistryRecord, registryRecords } from './records.ts'
@@ -65,7 +65,7 @@ function copyOf(log: readonly RegistryRecord[], gapAt = -1) {
 
 describe('kafka/registry/copy', () => {
   it("starts from the writer's state, and then changes independently of it", async () => {
-    const check = fc.asyncProperty(records, records, records, async (loaded, later, lost) => {
+    const check = fc.property(records, records, records, async (loaded, later, lost) => {
       const writer = replayed(loaded)
       const [copy, offered] = [copyOf([...loaded, ...later]), writer.toCopy()]
       copy.offer(offered, { source: 'now', offset: loaded.length })
@@ -81,7 +81,7 @@ describe('kafka/registry/copy', () => {
   })
 
   it('reads the log if the offered state is of another leader or precedes a gap', async () => {
-    const check = fc.asyncProperty(records, records, fc.boolean(), async (log, other, hasGap) => {
+    const check = fc.property(records, records, fc.boolean(), async (log, other, hasGap) => {
       const copy = copyOf(log, hasGap ? 1 : -1)
       copy.offer(replayed(other), { source: hasGap ? 'now' : 'before', offset: 1 })
       assert.ok(await copy.catchUp())

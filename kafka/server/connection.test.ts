@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { QuotaTable, quotaKey } from '../../base/security/quotas.ts'
 import { collectionOf } from '../../base/testing/retained-bytes.ts'
 import { defineApiSchema } from '../../base/wire/api-schema.ts'
@@ -380,9 +380,9 @@ describe('kafka/server/connection', () => {
     it('keeps responses in order for any order of completion', async () => {
       const kind = fc.constantFrom('slow', 'now', 'replicated', 'written', 'fetch')
       await fc.assert(
-        fc.asyncProperty(
+        fc.property(
           fc.array(kind, { minLength: 1, maxLength: 30 }),
-          fc.infiniteStream(fc.nat(1000)),
+          fc.iterator(fc.nat(1000), { minLength: Infinity }),
           async (kinds, choices) => {
             await prepare()
             let sent = 0
@@ -676,7 +676,7 @@ describe('kafka/server/connection', () => {
     it('loses no request that has arrived whole, whatever that request waits for', async () => {
       const kind = fc.constantFrom('none', 'gzip', 'replicated', 'slow', 'fetch')
       const kinds = fc.array(kind, { maxLength: 20 })
-      const property = fc.asyncProperty(kinds, fc.boolean(), async (all, hasQuota) => {
+      const property = fc.property(kinds, fc.boolean(), async (all, hasQuota) => {
         await prepare({ unansweredMax: 3 })
         Object.assign(partition(), { rules: { compressionType: 'producer', maxMessageBytes: 1e6 } })
         if (hasQuota) limitRate()

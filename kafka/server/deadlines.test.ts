@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Deadline, DeadlineWheel, RESOLUTION_MS } from './deadlines.ts'
 import { FakeClock } from './testing/fake-clock.ts'
 
@@ -29,8 +29,8 @@ describe('kafka/server/deadlines', () => {
     assert.equal(clock.timerCount, 0)
   })
 
-  it('meets each deadline, never early and never more than the resolution late', () => {
-    fc.assert(
+  it('meets each deadline, never early and never more than the resolution late', async () => {
+    await fc.assert(
       fc.property(
         fc.array(
           fc.record({ delayMs: fc.nat(9000), pauseMs: fc.nat(700), isRemoved: fc.boolean() }),

@@ -189,7 +189,7 @@ export class ConnectionBufferPool {
   /** Frees pooled buffers, largest first, until the pool fits the budget. */
   #fitBudget(): void {
     const { memory } = this
-    for (let i = CLASSES - 1; i >= 0 && this.freeBytes > 0; ) {
+    for (let i = CLASSES - 1; i >= 0 && this.freeBytes > 0;) {
       if (memory.usedBytes + this.freeBytes <= memory.budgetBytes) return
       if (this.#free[i]!.length > 0) this.#drop(i, 1)
       else i--

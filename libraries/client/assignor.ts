@@ -1,5 +1,4 @@
 /** The interface for partition assignors, and their view of subscriptions and assignments. */
-import { groupBy } from '../../base/group-by.ts'
 import {
   type AssignedTopic,
   assignedTopics,
@@ -80,7 +79,7 @@ function flat(topics: Iterable<AssignedTopic>): Assigned[] {
 }
 
 function byTopic(assigned: readonly Assigned[]): AssignedTopic[] {
-  return [...groupBy(assigned, ({ topic }) => topic)].map(([topic, some]) => ({
+  return [...Map.groupBy(assigned, ({ topic }) => topic)].map(([topic, some]) => ({
     topic,
     partitions: some.map(({ partition }) => partition),
   }))

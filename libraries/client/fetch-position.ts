@@ -100,7 +100,7 @@ export function advancePast<T>(
  */
 function advance(epochs: ReadEpochs, bytes: Buffer): number | undefined {
   let next: number | undefined
-  for (let at = 0; at + RECORDS_AT <= bytes.length; ) {
+  for (let at = 0; at + RECORDS_AT <= bytes.length;) {
     const sizeBytes = batchSizeAt(bytes, at)
     if (at + sizeBytes > bytes.length) break
     epochs.onRead(leaderEpochAt(bytes, at), baseOffsetAt(bytes, at))

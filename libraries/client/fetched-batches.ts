@@ -82,7 +82,7 @@ export function recordsWithin(
 ): { results: ConsumedRecord[]; end?: number } {
   const results: ConsumedRecord[] = []
   const { source } = batches
-  for (let start = batches.start; start + RECORDS_AT <= batches.end; ) {
+  for (let start = batches.start; start + RECORDS_AT <= batches.end;) {
     if (budget.leftBytes <= 0) return { results, end: start }
     // An invalid size is passed on, so that the decoder reports it.
     const end = Math.min(batches.end, start + Math.max(RECORDS_AT, batchSizeAt(source, start)))
@@ -104,7 +104,7 @@ export function committedBatches(
   const { source, end: wholeEnd, fromOffset } = batches
   const known = new AbortedBatches(aborted)
   const parts: [start: number, end: number][] = []
-  for (let at = batches.start; at + RECORDS_AT <= wholeEnd; ) {
+  for (let at = batches.start; at + RECORDS_AT <= wholeEnd;) {
     const end = at + batchSizeAt(source, at)
     if (end > wholeEnd) break
     const last = parts.at(-1)

@@ -11,7 +11,6 @@
  */
 
 import type { Timer } from '../../base/clock.ts'
-import { groupBy } from '../../base/group-by.ts'
 import { OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC_ID } from '../../base/wire/errors.ts'
 import { fetch } from '../../base/wire/messages/01-fetch.ts'
 import { listOffsets } from '../../base/wire/messages/02-list-offsets.ts'
@@ -787,7 +786,7 @@ function byTopic<T>(
   version: number,
   entryOf: (one: PartitionRequest) => T,
 ) {
-  return [...groupBy(all, ({ topic }) => topic)].map(([topic, row]) => ({
+  return [...Map.groupBy(all, ({ topic }) => topic)].map(([topic, row]) => ({
     ...(version > BY_NAME ? { topicId: row[0]!.topicId } : { topic }),
     partitions: row.map(entryOf),
   }))

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import * as zlib from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import kafkajs, { type PartitionerArgs } from 'kafkajs'
 import { PARTITIONERS } from './partitioner.ts'
 
@@ -21,12 +21,12 @@ describe('libraries/client/partitioner', () => {
     'kafkajs-legacy': ofKafkaJs(kafkajs.Partitioners.LegacyPartitioner),
     librdkafka: (key: Buffer, count: number) => (key.length === 0 ? undefined : crc32(key) % count),
   })) {
-    it(`places keys like ${name}`, () => {
+    it(`places keys like ${name}`, async () => {
       const keys = fc.uint8Array({ maxLength: 40, size: 'max' }).map((bytes) => Buffer.from(bytes))
       const agrees = fc.property(keys, fc.integer({ min: 1, max: 100 }), (key, count) => {
         assert.equal(PARTITIONERS[name]!(key, count), expected(key, count))
       })
-      fc.assert(agrees, { numRuns: 1000 })
+      await fc.assert(agrees, { numRuns: 1000 })
     })
   }
 })

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { assertCovered } from '../../base/testing/test-run.ts'
 import { parseSchema, type ValueOptions } from './formats.ts'
 import { unframe } from './framing.ts'
@@ -38,7 +38,7 @@ const record = (name: string, ...fields: object[]) => ({ type: 'record', name, f
 
 describe('libraries/schemas/history', () => {
   for (const format of ['AVRO', 'PROTOBUF'] as const) {
-    it(`never changes a key along a chain of ${format} versions`, () => {
+    it(`never changes a key along a chain of ${format} versions`, async () => {
       let compared = 0
       const check = fc.property(chains(format), (chain) => {
         const parsed = versionsOf(format, ...chain.map(({ text }) => text))
@@ -67,7 +67,7 @@ describe('libraries/schemas/history', () => {
           }
         }
       })
-      fc.assert(check, { numRuns: 100 })
+      await fc.assert(check, { numRuns: 100 })
       assertCovered(compared > 200, `only ${compared} keys were compared`)
     })
   }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ByteWriter } from './bytes.ts'
 import { parseSchema } from './formats.ts'
 import { parseJson, printJson } from './json-text.ts'
@@ -133,7 +133,7 @@ describe('libraries/schemas/spellings: Protobuf', () => {
     assert.throws(() => readBack({ theStruct: {}, the_struct: {} }), INVALID)
   })
 
-  it('can produce whatever it shows of a Struct', () => {
+  it('can produce whatever it shows of a Struct', async () => {
     const { encode, decode } = codecOf('PROTOBUF', KNOWN, 'json')
     const name = fc.constantFrom('fields', 'values', 'stringValue', 'bool_value', 'a')
     const { value } = fc.letrec((tie) => ({
@@ -156,7 +156,7 @@ describe('libraries/schemas/spellings: Protobuf', () => {
       const bytes = native.encode({ value: one, the_struct: { fields }, values: fields })
       assert.deepEqual(encode(parseJson(printJson(decode(bytes)))), bytes)
     })
-    fc.assert(check, { numRuns: 200 })
+    await fc.assert(check, { numRuns: 200 })
   })
 })
 
@@ -189,7 +189,7 @@ describe('libraries/schemas/spellings: the precision of encoded values', () => {
     }
   })
 
-  it('reads back every integer that it accepts, whatever the integer type', () => {
+  it('reads back every integer that it accepts, whatever the integer type', async () => {
     const codecs = [
       ...['int', 'long'].map((type) => codecOf('AVRO', `"${type}"`, 'json')),
       codecOf('JSON', {}, 'json'),
@@ -213,17 +213,17 @@ describe('libraries/schemas/spellings: the precision of encoded values', () => {
         assert.equal(printJson(value), `${n}`)
       }
     })
-    fc.assert(check, { numRuns: 200 })
+    await fc.assert(check, { numRuns: 200 })
   })
 
-  it('takes a large float as other languages print it', () => {
+  it('takes a large float as other languages print it', async () => {
     const { encode } = codecOf('AVRO', '"float"', 'json')
     const check = fc.property(fc.float({ min: 2 ** 24, max: 2 ** 100 }), (float) => {
       const texts = [6, 7, 8].map((digits) => float.toExponential(digits).replace('e+', 'E'))
       for (const text of texts.filter((one) => Math.fround(Number(one)) === float))
         assert.equal(encode(parseJson(text)).readFloatLE(), float)
     })
-    fc.assert(check)
+    await fc.assert(check)
     assert.equal(encode(parseJson('123456790.0')).readFloatLE(), 123456792)
   })
 

@@ -197,7 +197,7 @@ export class Assignment implements Holder, CommitListener {
     const done = Promise.all([fetching, this.#finish(places)]).then(() => {
       isDone = true
     })
-    for (let leftMs = DRAIN_MS; leftMs > 0 && !isDone; ) {
+    for (let leftMs = DRAIN_MS; leftMs > 0 && !isDone;) {
       await within(clock, leftMs, done)
       leftMs = Math.min(endMs, tasks.lastStartMs(places) + DRAIN_MS) - clock.monotonicMs()
     }

@@ -116,7 +116,7 @@ export class CommitLoop {
 
   /** Commits all finished work, retrying through rebalances. `then` runs before the next commit. */
   async commitAll(then?: () => void): Promise<void> {
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       await this.#commit((isCommitted) => {
         isDone = isCommitted || this.#membership.isLost || this.#run.cluster.isClosed
         if (isDone) then?.()

@@ -4,7 +4,6 @@
  */
 
 import { UserError } from '../../base/errors.ts'
-import { groupBy } from '../../base/group-by.ts'
 import {
   FENCED_INSTANCE_ID,
   ILLEGAL_GENERATION,
@@ -76,7 +75,7 @@ async function sendAll(
   outputs: readonly Output[],
   ends: Map<string, number>,
 ): Promise<void> {
-  const byTopic = groupBy(outputs, ({ topic }) => topic)
+  const byTopic = Map.groupBy(outputs, ({ topic }) => topic)
   const sent = await Promise.allSettled(
     [...byTopic].map(async ([topic, own]) => {
       const records = own.map(({ record }) => record)

@@ -1,7 +1,6 @@
 /** Restores the state stores of a task. */
 
 import { bytesOf } from '../../base/byte-text.ts'
-import { groupBy } from '../../base/group-by.ts'
 import { conflict } from '../client/admin/stream-apps.ts'
 import type { Log } from '../client/observe/log.ts'
 import { isPlainJson } from '../client/topics/codec.ts'
@@ -82,7 +81,7 @@ export async function loadStores(
     .filter(
       (one) => canHaveSpellings(one) && (!isPlainJson(one.key) || hasEqualKeys(position, one)),
     )
-  for (const owned of groupBy(scanned, ({ handler, name }) => handler ?? name).values()) {
+  for (const owned of Map.groupBy(scanned, ({ handler, name }) => handler ?? name).values()) {
     await findSpellings(access, app, position, owned, stores)
   }
   return stores

@@ -1,6 +1,5 @@
 /** What the tasks need to know about the topics: size limits, retention and partitioners. */
 
-import { groupBy } from '../../base/group-by.ts'
 import { topicExists } from '../client/admin/setup.ts'
 import type { Cluster } from '../client/cluster.ts'
 import type { FetchedBatches } from '../client/fetched-batches.ts'
@@ -156,7 +155,7 @@ export class ClusterTopics implements TopicFacts {
 
   /** Chooses the partitioners that fetched records depend on. */
   async prepare(fetched: readonly FetchedBatches[]): Promise<void> {
-    for (const [choice, own] of groupBy(fetched, ({ topic }) => this.#choices.get(topic))) {
+    for (const [choice, own] of Map.groupBy(fetched, ({ topic }) => this.#choices.get(topic))) {
       if (choice?.name === undefined) await choice?.prepare(own)
     }
   }

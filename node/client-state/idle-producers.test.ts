@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SimClock } from '../../base/sim/clock.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
 import { finish } from '../../base/slices.ts'
@@ -133,7 +133,7 @@ describe('idle producers', () => {
     })
   }
 
-  it('give up exactly the excess', () => {
+  it('give up exactly the excess', async () => {
     const counts = fc.array(fc.nat(10_000), { minLength: 1 })
     const property = fc.property(counts, fc.nat(100), (all, percent) => {
       const excess = (all.reduce((sum, one) => sum + one) * percent) / 100
@@ -141,6 +141,6 @@ describe('idle producers', () => {
       const givenUp = all.reduce((sum, one) => sum + Math.max(0, one - kept), 0)
       assert.ok(Math.abs(givenUp - excess) < 0.001)
     })
-    fc.assert(property)
+    await fc.assert(property)
   })
 })

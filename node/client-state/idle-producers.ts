@@ -1,5 +1,4 @@
 /** Forgets idle producers as a last resort, in the partitions that have the most (decision 47). */
-import { groupBy } from '../../base/group-by.ts'
 import { Slices } from '../../base/slices.ts'
 import type { World } from '../../base/world.ts'
 import type { Partition } from '../../replication/partition.ts'
@@ -48,7 +47,7 @@ export function keptCount(counts: readonly number[], excess: number): number {
 /** The topics with the most producers give way, and within each the partitions with the most. */
 function keptByTopic(partitions: readonly Partition[], excessShare: number): Map<string, number> {
   const topics = Array.from(
-    groupBy(partitions, ({ topic }) => topic),
+    Map.groupBy(partitions, ({ topic }) => topic),
     ([topic, ofTopic]) => {
       return { topic, counts: ofTopic.map(({ log }) => log.producers.size) }
     },

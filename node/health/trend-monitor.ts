@@ -5,7 +5,6 @@
 
 import type { Clock, Timer } from '../../base/clock.ts'
 import { stackOf } from '../../base/errors.ts'
-import { groupBy } from '../../base/group-by.ts'
 import { inBackground } from '../../base/slices.ts'
 import type { World } from '../../base/world.ts'
 import { storeConfigOf } from '../../kafka/config/object-store.ts'
@@ -165,7 +164,7 @@ export class TrendMonitor {
     ]
     const [traffic] = await Promise.all([this.#traffic.sample(atMs), this.groups.sample(atMs)])
     const inflows = traffic.nodes.flatMap((one) => one.inflows)
-    const hot = [...groupBy(inflows, ({ topic }) => topic)].flatMap(([topic, some]) =>
+    const hot = [...Map.groupBy(inflows, ({ topic }) => topic)].flatMap(([topic, some]) =>
       hotPartitions(some, quorum.image.topics.get(topic)?.partitions.length ?? 0),
     )
     const all = [

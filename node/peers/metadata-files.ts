@@ -77,7 +77,7 @@ export class MetadataFiles implements RepairPeers {
     const files = new Map<string, Buffer>()
     for (const { name, sizeBytes } of listed) {
       const chunks: Uint8Array[] = []
-      for (let position = 0; position < sizeBytes; ) {
+      for (let position = 0; position < sizeBytes;) {
         const chunk = await this.#request(nodeId, name, position)
         // After a truncation, the chunks could belong to two different histories.
         if (chunk.version !== version || chunk.data.length === 0) return undefined

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ProtocolError, raftFrame } from '../../proto/codecs.ts'
 import type { Message, MessageType } from '../../raft/messages.ts'
 import { fromProto, toProto } from './raft-codec.ts'
@@ -76,9 +76,9 @@ const contents: Readonly<Record<MessageType, Record<string, fc.Arbitrary<unknown
 
 describe('node/peers/raft-codec', () => {
   for (const [type, fields] of Object.entries(contents)) {
-    it(`round-trips every ${type}`, () => {
+    it(`round-trips every ${type}`, async () => {
       const message = record({ type: fc.constant(type), ...head, ...fields })
-      fc.assert(
+      await fc.assert(
         fc.property(fc.array(message, { minLength: 1, maxLength: 3 }), (sent) => {
           const messages = (sent as unknown as Message[]).map(toProto)
           const received = raftFrame.decode(raftFrame.encode({ messages })).messages.map(fromProto)

@@ -228,7 +228,7 @@ export class DirectoryMoves {
     const future = move.future!
     const progress = new Progress(clock, future)
     const pace = async (bytes: number) => (await this.#throttle(bytes, goesOn)) && progress.check()
-    for (let waitedMs = 0; goesOn(); ) {
+    for (let waitedMs = 0; goesOn();) {
       if (
         partition.state === 'failed' ||
         partition.log.integrity.needsRepair ||
@@ -258,7 +258,7 @@ export class DirectoryMoves {
 
   /** Waits in short steps, so that a new rate or a cancellation applies quickly. */
   async #throttle(bytes: number, goesOn: () => boolean): Promise<boolean> {
-    for (let owed = bytes; goesOn(); ) {
+    for (let owed = bytes; goesOn();) {
       const bytesPerMs = this.#deps.bytesPerSecond() / 1000
       if (owed <= bytesPerMs) return true
       const stepMs = Math.min(POLL_MS, owed / bytesPerMs)

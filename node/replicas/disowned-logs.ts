@@ -11,7 +11,6 @@
 import { Backoff } from '../../base/backoff.ts'
 import type { Timer } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
-import { groupBy } from '../../base/group-by.ts'
 import { Slices } from '../../base/slices.ts'
 import type { MetadataDelta } from '../../kafka/metadata/image/apply.ts'
 import { type PartitionImage, topicById } from '../../kafka/metadata/image/image.ts'
@@ -184,7 +183,7 @@ export class DisownedLogs {
       const image = this.#imageOf(kept)
       return image !== undefined && isStable(image)
     })
-    const byLeader = groupBy(stable, (kept) => this.#imageOf(kept)!.leader)
+    const byLeader = Map.groupBy(stable, (kept) => this.#imageOf(kept)!.leader)
     await Promise.all([...byLeader].map(([leaderId, logs]) => this.#askOne(leaderId, logs)))
     for (const kept of this.#deps.slots.kept.values()) this.#warnIfOverdue(kept)
   }

@@ -170,7 +170,7 @@ export class UnreadableLogs {
     const toOffset = Number.MAX_SAFE_INTEGER
     let { fromOffset } = part
     let cover: Cover = 'intact'
-    for (let bytes = 0; bytes === 0 || bytes < part.bytes; ) {
+    for (let bytes = 0; bytes === 0 || bytes < part.bytes;) {
       const before = fromOffset
       const ended: LogEnd[] = []
       let holeEnd = toOffset

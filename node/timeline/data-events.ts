@@ -1,6 +1,5 @@
 /** Describes the administrative changes that leave no trace in the metadata. */
 
-import { groupBy } from '../../base/group-by.ts'
 import { counted, nameText } from '../../base/units.ts'
 import { describeGroup, describeTopic, detailsOf } from '../health/findings/visibility.ts'
 import { adminEvent, type Occurrence } from './metadata-events.ts'
@@ -31,7 +30,7 @@ function offsetsEvent(event: string, group: string, topic: string, what: string)
 }
 
 export function offsetsReset(group: string, moves: readonly Move[]): Occurrence[] {
-  return [...groupBy(moves, ({ topic }) => topic)].map(([topic, same]) => ({
+  return [...Map.groupBy(moves, ({ topic }) => topic)].map(([topic, same]) => ({
     ...offsetsEvent('group.offsets_reset', group, topic, 'reset'),
     details: partitionDetails(
       same.map(({ partition, from, to }) => [

@@ -1,6 +1,5 @@
 /** Describes the difference between two metadata images as timeline events. */
 
-import { groupBy } from '../../base/group-by.ts'
 import { aclWords } from '../../base/security/acls.ts'
 import { parseQuotaKey } from '../../base/security/quotas.ts'
 import { counted, nameText } from '../../base/units.ts'
@@ -73,7 +72,7 @@ export function metadataEvents(change: MetadataChange): Occurrence[] {
 
 /** Replaces a large number of events that have the same name with their count. */
 export function condensed(events: readonly Occurrence[]): Occurrence[] {
-  return [...groupBy(events, ({ event }) => event).values()].flatMap((same) => {
+  return [...Map.groupBy(events, ({ event }) => event).values()].flatMap((same) => {
     if (same.length <= EVENTS_PER_NAME_MAX) return same
     const covers = FILTERS.filter((field) =>
       same.some(({ subject }) => subject[field] !== undefined),
@@ -159,7 +158,7 @@ function* topicEvents(
     const state = after.partitions[at]
     return state === undefined || state === old ? [] : [...partitionChanges(old, state, causeFor)]
   })
-  for (const [name, same] of groupBy(changes, (one) => one.name)) {
+  for (const [name, same] of Map.groupBy(changes, (one) => one.name)) {
     const [category, severity, what] = PARTITION_EVENTS[name]
     const common = { category, event: name, severity, needs: [describeTopic(topic)] }
     if (same.length > PARTITIONS_LISTED_MAX) {
@@ -251,7 +250,7 @@ function* configEvents({ before, after, changedConfigs }: MetadataChange): Gener
 
 function* aclEvents(before: MetadataImage, after: MetadataImage): Generator<Occurrence> {
   const changes = [...after.acls.changesSince(before.acls)]
-  for (const [what, same] of groupBy(changes, (one) => (one.after ? 'created' : 'deleted'))) {
+  for (const [what, same] of Map.groupBy(changes, (one) => (one.after ? 'created' : 'deleted'))) {
     const eventOf = ({ before: old, after: acl }: (typeof same)[number]): Occurrence => {
       const words = aclWords((acl ?? old)!)
       const rule = `${words.permission} ${words.principal} to ${words.operation} ${words.resource}`

@@ -91,7 +91,7 @@ export function checkEpochs(
   leaderEpoch: number,
   path: string,
 ): void {
-  for (let at = start; at + RECORDS_AT <= end; ) {
+  for (let at = start; at + RECORDS_AT <= end;) {
     if (leaderEpochAt(source, at) > leaderEpoch) {
       throw new CorruptionError(path, 'a fetched batch has a leader epoch from the future')
     }

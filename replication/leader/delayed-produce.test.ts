@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type AckWaiter, AckWaiters } from './delayed-produce.ts'
 
 function recorder(): AckWaiter & { answers: [number, number][] } {
@@ -48,8 +48,8 @@ describe('replication/leader/delayed-produce', () => {
     assert.equal(waiters.size, 2)
   })
 
-  it('completes each waiter exactly once, in any order of events', () => {
-    fc.assert(
+  it('completes each waiter exactly once, in any order of events', async () => {
+    await fc.assert(
       fc.property(
         fc.array(
           fc.record({

@@ -49,7 +49,7 @@ export async function verifyCopy(
   read: ReadRange,
   isWanted: () => boolean,
 ): Promise<Verdict> {
-  for (let { fromOffset } = range; fromOffset < range.toOffset; ) {
+  for (let { fromOffset } = range; fromOffset < range.toOffset;) {
     const { state, nextOffset } = await read({ ...range, fromOffset, isVerifyOnly: true })
     if (state === 'CORRUPT' || state === 'UNPROVEN') return 'corrupt'
     if (state === 'UNAVAILABLE' || state === 'UNSUPPORTED' || !isWanted()) return 'unknown'

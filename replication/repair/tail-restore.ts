@@ -231,7 +231,7 @@ async function readAll(
   toOffset: number,
 ): Promise<Buffer[]> {
   const batches: Buffer[] = []
-  for (let offset = fromOffset; offset < toOffset; ) {
+  for (let offset = fromOffset; offset < toOffset;) {
     const { records, nextOffset } = await read(offset, toOffset)
     for (const batch of intactBatches(records)) batches.push(batch)
     if (nextOffset <= offset) break

@@ -300,7 +300,7 @@ export function writeDataHeader(
 
 /** Decodes a follower's message. Throws RangeError if it is malformed. */
 export function readFollowerMessage(message: Buffer, sink: FollowerSink): void {
-  for (let at = checkFormat(message); at < message.length; ) {
+  for (let at = checkFormat(message); at < message.length;) {
     const type = message[at]!
     const from = at + 1
     at += sizeOfFollowerEntry(type)
@@ -343,7 +343,7 @@ export function readFollowerMessage(message: Buffer, sink: FollowerSink): void {
 
 /** Decodes a leader's message. Throws RangeError if it is malformed. */
 export function readLeaderMessage(message: Buffer, sink: LeaderSink): void {
-  for (let at = checkFormat(message); at < message.length; ) {
+  for (let at = checkFormat(message); at < message.length;) {
     const type = message[at]!
     const from = at + 1
     at += sizeOfLeaderEntry(type)

@@ -446,7 +446,7 @@ function bytesOf(partition: Partition): Buffer {
   const upTo = partition.highWatermark
   const target = Buffer.alloc(4 << 20)
   let at = 0
-  for (let offset = partition.logStartOffset; offset < upTo; ) {
+  for (let offset = partition.logStartOffset; offset < upTo;) {
     partition.reads.locate(offset, upTo, plan)
     assert(plan.error === 0, 'the log can be read')
     const bytes = partition.reads.copy(plan, upTo, target, at, target.length - at)

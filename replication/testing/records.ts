@@ -52,7 +52,7 @@ export function readAll(
 ): Map<number, string> {
   const values = new Map<number, string>()
   const plan = new ReadPlan()
-  for (let offset = partition.logStartOffset; offset < upTo; ) {
+  for (let offset = partition.logStartOffset; offset < upTo;) {
     partition.log.reader.locate(offset, upTo, plan)
     if (plan.error !== 0) {
       throw new CorruptionError(partition.log.directory, `error ${plan.error} at ${offset}`)

@@ -105,7 +105,7 @@ export class TierReader extends Scrubber {
   /** Must follow the copy of the range in the same turn. Throws StorageError otherwise. */
   abortedTransactions(fromOffset: number, toOffset: number): Aborted[] {
     const found = new Map<number, Aborted>()
-    for (let offset = fromOffset; offset < toOffset; ) {
+    for (let offset = fromOffset; offset < toOffset;) {
       const block = this.#blockAt(offset)
       if (block === undefined) {
         const { topic, index } = this.#partition

@@ -65,7 +65,7 @@ export async function findObjects(
   await allOf(Array.from({ length: CONCURRENT_READS }, readRemaining))
   if (failure !== undefined) throw failure
   const spans: Span[] = []
-  for (let offset = range.endOffset; offset > earliestOffset; ) {
+  for (let offset = range.endOffset; offset > earliestOffset;) {
     const [last, ...others] = (byEnd.get(offset) ?? []).sort((a, b) => compare(b.writer, a.writer))
     if (last === undefined) return unreadable.length === 0 ? offset : undefined
     const { span, writer, checksums } = last

@@ -86,7 +86,7 @@ export class Scrubber {
     } catch (error) {
       if (!isObjectError(error)) throw error // Otherwise `inspect` reports the manifest.
     }
-    for (let left = count; left > 0 && objects.length > 0; ) {
+    for (let left = count; left > 0 && objects.length > 0;) {
       const [object] = objects.splice(this.#deps.bucket.random.below(objects.length), 1) as [Extent]
       let offset = Math.max(object.startOffset, earliestOffset)
       const read = async ({ object, entry }: StoredBlock) => {

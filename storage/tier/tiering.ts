@@ -325,7 +325,7 @@ export class Tiering {
   async #uploadAgain(pointer: TierPointer, upTo: number): Promise<boolean> {
     const { log } = this.term
     if (log.logStartOffset > pointer.earliestOffset || !continues(log, pointer.range)) return false
-    for (let offset = pointer.earliestOffset; offset < upTo; ) {
+    for (let offset = pointer.earliestOffset; offset < upTo;) {
       const object = await this.#upload(this.#writer(pointer), offset, upTo)
       if (object === undefined) return false
       offset = object.span.endOffset

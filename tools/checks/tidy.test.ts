@@ -534,6 +534,16 @@ function codeTests(findings: Findings): void {
     })
   })
 
+  it('awaits each property, which could not fail its test otherwise', () => {
+    findings(({ path, lines }) =>
+      lines.flatMap((line, index) =>
+        /^ *fc\.assert\(/.test(line) && !lines[index - 1]!.endsWith('=>')
+          ? [`${path}:${index + 1}: await fc.assert`]
+          : [],
+      ),
+    )
+  })
+
   it('uses only named exports', () => {
     findings(({ path, code }) => {
       const isAllowed = path === 'tools/test/reporter.ts' // mocha requires a default export

@@ -185,7 +185,7 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'examples',
-    description: "The printed examples on each supported Node.js version, and the manual's site",
+    description: "The printed examples, and the manual's site",
     suites: /^tools\/docs\//,
     commands: ['npm run docs:site'],
   },

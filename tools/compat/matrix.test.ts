@@ -8,7 +8,7 @@ const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const DRIVERS: Readonly<Record<string, readonly string[]>> = {
   'Java clients': ['java/ClientChecks.java'],
   kafkajs: ['kafkajs.ts', 'driver.ts'],
-  platformatic: ['node22/driver.mjs'],
+  platformatic: ['platformatic/driver.mjs'],
   'kafka-python': ['python/kafka_python_driver.py', 'python/common.py'],
   'confluent-kafka': ['python/confluent_driver.py', 'python/common.py'],
   aiokafka: ['python/aiokafka_driver.py', 'python/common.py'],

@@ -22,7 +22,7 @@ import {
   prepareGo,
   prepareKafkaLibs,
   prepareKcat,
-  prepareNode22,
+  preparePlatformatic,
   preparePython,
   run,
 } from '../rig/toolchains.ts'
@@ -339,8 +339,8 @@ const confluentJs = program(async () => {
 })
 
 const platformatic = program(async () => {
-  const { node, directory } = await prepareNode22()
-  return [node, join(directory, 'mechanisms.mjs')]
+  const directory = await preparePlatformatic()
+  return [process.execPath, join(directory, 'mechanisms.mjs')]
 })
 
 const kcat: Write = async (how, stage) => {

@@ -12,7 +12,7 @@ import {
   prepareGo,
   prepareKafkaLibs,
   prepareKcat,
-  prepareNode22,
+  preparePlatformatic,
   preparePython,
   run,
 } from '../rig/toolchains.ts'
@@ -97,12 +97,9 @@ const python =
 export const kafkaPython = python('kafka-python')
 
 /** Packages are resolved from `cwd`. */
-function javaScript(
-  source: string,
-  { node, ...options }: { node: string; cwd: string; limitMs?: number },
-): Promise<Output> {
+function javaScript(source: string, options: { cwd: string; limitMs?: number }): Promise<Output> {
   const program = `import fs from 'node:fs'\n${source}`
-  return run(node, ['--input-type=module', '--eval', program], { ...LIMIT, ...options })
+  return run(process.execPath, ['--input-type=module', '--eval', program], { ...LIMIT, ...options })
 }
 
 const sendAsKafkajs = (line: string) => `
@@ -113,23 +110,23 @@ const sendAsKafkajs = (line: string) => `
 
 const kafkajs: Runner = (line) => {
   const source = `import { Kafka } from 'kafkajs'${sendAsKafkajs(line)}`
-  return javaScript(source, { node: process.execPath, cwd: COMPAT_SOURCES })
+  return javaScript(source, { cwd: COMPAT_SOURCES })
 }
 
 const confluentJs: Runner = async (line) => {
   const source = `import { KafkaJS } from '@confluentinc/kafka-javascript'${sendAsKafkajs(line)}`
   // After an authentication failure, this client prints the error but does not exit.
   const limitMs = 20_000
-  return javaScript(source, { node: process.execPath, cwd: await prepareConfluentJs(), limitMs })
+  return javaScript(source, { cwd: await prepareConfluentJs(), limitMs })
 }
 
 const platformatic: Runner = async (line) => {
-  const { node, directory } = await prepareNode22()
+  const directory = await preparePlatformatic()
   const source = `import { Producer } from '@platformatic/kafka'
     const producer = ${line}
     await producer.send({ messages: [{ topic: '${TOPIC}', value: Buffer.from('hello') }] })
     await producer.close()`
-  return javaScript(source, { node, cwd: directory })
+  return javaScript(source, { cwd: directory })
 }
 
 /** The runners by snippet heading, each with the client name that `--only` uses. */

@@ -24,8 +24,8 @@ import {
   prepareJava,
   prepareKafkaLibs,
   prepareKcat,
-  prepareNode22,
   prepareOlderJava,
+  preparePlatformatic,
   preparePython,
   Unavailable,
 } from '../rig/toolchains.ts'
@@ -159,8 +159,8 @@ const CLIENTS: readonly Client[] = [
   {
     name: 'platformatic',
     prepare: async () => {
-      const { node, directory } = await prepareNode22()
-      return [node, join(directory, 'driver.mjs')]
+      const directory = await preparePlatformatic()
+      return [process.execPath, join(directory, 'driver.mjs')]
     },
     hasCross: true,
   },

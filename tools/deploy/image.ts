@@ -28,7 +28,7 @@ async function sourceTree(): Promise<{ path: string; revision: string }> {
 }
 
 export async function buildImage(image: string): Promise<string> {
-  const base = process.env['BASE'] ?? 'node:24-bookworm-slim'
+  const base = process.env['BASE'] ?? 'node:26-bookworm-slim'
   const runtime = process.env['RUNTIME'] ?? base
   const { path, revision } = await sourceTree()
   try {

@@ -4,7 +4,6 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { groupBy } from '../../base/group-by.ts'
 import { must, need, ROOT } from './tools.ts'
 
 export const read = (name: string): string =>
@@ -41,7 +40,7 @@ export async function checkRuleTests(directory: string): Promise<string> {
   const text = read('alerts.test.yml')
   const interval = /evaluation_interval: (\w+)/.exec(text)![1]!
   const cases = casesOf(text)
-  for (const [rules, some] of groupBy(cases, rulesFor))
+  for (const [rules, some] of Map.groupBy(cases, rulesFor))
     await testRules(directory, rules, some.join(''), interval)
   return `${cases.length} cases`
 }

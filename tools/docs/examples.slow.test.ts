@@ -40,9 +40,7 @@ describe('tools/docs/examples', () => {
   it('have distinct file names, and commands that name the file', () => {
     const examples = printedExamples()
     assert.equal(new Set(examples.map(({ file }) => file)).size, examples.length)
-    for (const { file, command, earlier } of examples) {
-      for (const one of [command, earlier?.command ?? command]) assert.ok(one.endsWith(file), one)
-    }
+    for (const { file, command } of examples) assert.ok(command.endsWith(file), command)
   })
 
   /** Type-checks the examples with this extension. A package that we lack has the type `any`. */
@@ -80,7 +78,7 @@ describe('tools/docs/examples', () => {
   })
 
   for (const { page, file, code, packages } of printedExamples()) {
-    const needsPackages = packages.some((name) => name !== 'tsx')
+    const needsPackages = packages.length > 0
     if (!GUIDES.test(page) || needsPackages || RUN_ELSEWHERE.includes(file)) continue
     it(`${page}: ${file} does what the page says`, async function () {
       if (process.platform === 'win32') skip(this, 'because it signals a process group')
@@ -88,7 +86,7 @@ describe('tools/docs/examples', () => {
         ? await startCluster({ nodes: 1 })
         : undefined
       writeFileSync(join(cwd, 'example.mjs'), scriptOf(file, cluster?.bootstrap ?? ''))
-      const project = { cwd, env: {}, version: process.versions.node }
+      const project = { cwd, env: {} }
       await checkExample(file, project, [process.execPath, 'example.mjs'], (words) => {
         return [process.execPath, PROGRAM, ...words, '-b', cluster!.bootstrap]
       })

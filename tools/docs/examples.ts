@@ -13,8 +13,6 @@ export interface Example {
   /** The packages that the reader is told to install. */
   readonly packages: readonly string[]
   readonly command: string
-  /** The command for Node.js versions below `since`, if they need another. */
-  readonly earlier: { readonly since: string; readonly command: string } | undefined
 }
 
 const BLOCK = /^```(\w*)\n([\s\S]*?)^```$/gm
@@ -24,8 +22,6 @@ const INSTRUCTION = /as `([\w.-]+\.m?[jt]s)` and (?:run|\[run\]\(\S+\)) `([^`]+)
 const OTHER_FILE = /create `([\w.-]+\.mjs)`: *$/
 /** The README names an example's file in its first line, and says once how to run such a file. */
 const FILE_COMMENT = /^\/\/ ([\w.-]+\.mts)\n/
-const LOADER_RULE =
-  /Before Node\.js ([\d.]+), run `npm install (\S+)`, and use `([^`]+)` in place of `node`/
 
 /** Throws if the text before an example does not say how to save and run it. */
 export function printedExamples(): Example[] {
@@ -65,25 +61,8 @@ function examplesOf(page: string): Example[] {
     const packages = [...prose.matchAll(/`npm install ([^`]+)`/g)].flatMap(([, names]) =>
       names!.split(' '),
     )
-    const example = { page, file, code: code!, otherFiles, packages, command, earlier: undefined }
+    examples.push({ page, file, code: code!, otherFiles, packages, command })
     otherFiles = {}
-    examples.push(/^node \S+\.mts$/.test(command) ? withLoader(example) : example)
   }
   return examples
-}
-
-/** Adds what the README prescribes for a Node.js version that cannot run TypeScript by itself. */
-function withLoader(example: Example): Example {
-  const readme = readFileSync(join(ROOT, 'README.md'), 'utf8').replaceAll('\n', ' ')
-  const [, since, name, loader] = LOADER_RULE.exec(readme) ?? []
-  if (since === undefined) throw new Error('README.md does not say how to run TypeScript examples')
-  const earlier = { since, command: `${loader} ${example.file}` }
-  return { ...example, packages: [...new Set([...example.packages, name!])], earlier }
-}
-
-/** Returns the command that the page prescribes for a Node.js version such as '22.18.0'. */
-export function commandFor({ command, earlier }: Example, version: string): string {
-  if (earlier === undefined) return command
-  const isEarlier = version.localeCompare(earlier.since, 'en', { numeric: true }) < 0
-  return isEarlier ? earlier.command : command
 }

@@ -79,7 +79,7 @@ describe('tools/docs/postgres', function () {
   function start(file: string, env = {}, edit = (code: string) => code): Program {
     const name = `${programs.length}-${file}.mjs`
     writeFileSync(join(cwd, name), edit(scriptOf(file, cluster.bootstrap)))
-    const project = { cwd, env: { ...pooled, ...env }, version: process.versions.node }
+    const project = { cwd, env: { ...pooled, ...env } }
     programs.push(new Program(project, [process.execPath, name]))
     return programs.at(-1)!
   }

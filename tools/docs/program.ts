@@ -15,13 +15,12 @@ export const PRINTED_BROKER = 'localhost:9092'
 export interface Project {
   readonly cwd: string
   readonly env: NodeJS.ProcessEnv
-  readonly version: string
 }
 
-/** Returns a printed example for these brokers, without its types, which Node.js 20 cannot run. */
+/** Returns a printed example for these brokers, without its types. */
 export function scriptOf(file: string, bootstrap: string): string {
   const { code } = printedExamples().find((one) => one.file === file)!
-  const options = { loader: 'ts', target: 'node20' } as const
+  const options = { loader: 'ts', target: 'node26' } as const
   const script = file.endsWith('.mts') ? transformSync(code, options).code : code
   return script.replace(PRINTED_BROKER, bootstrap)
 }

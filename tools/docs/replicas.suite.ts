@@ -210,8 +210,7 @@ describe("the manual's long-running programs", function () {
     await must('npm', ['install', ...flags, ...packages], { cwd })
     writeFileSync(join(cwd, 'tripwire.mjs'), TRIPWIRE)
     const env = { ...pooled, XDG_CACHE_HOME: join(cwd, 'cache') }
-    for (const page of new Set(EXAMPLES.map((one) => one.page)))
-      await deploy(page, { cwd, env, version: process.versions.node })
+    for (const page of new Set(EXAMPLES.map((one) => one.page))) await deploy(page, { cwd, env })
     await withEach(comeAndGo)
     await outage()
   })

@@ -86,7 +86,7 @@ for (const peer of ['odradek', 'kafka'] as const) {
       const shell = (commands: string) => runCommands(commands, server.bootstrap, cwd)
       const start = (file: string, env = {}) => {
         writeFileSync(join(cwd, `${file}.mjs`), scriptOf(file, server.bootstrap))
-        return new Program({ cwd, env, version: '' }, [process.execPath, `${file}.mjs`])
+        return new Program({ cwd, env }, [process.execPath, `${file}.mjs`])
       }
       const random = new SimRandom(SEED)
       const usage: Usage[] = [60, 70, -40].map((units) => ['ann', units])

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { until } from '../../base/testing/until.ts'
 import { must, ROOT } from '../deploy/tools.ts'
-import { commandFor, printedExamples } from './examples.ts'
+import { printedExamples } from './examples.ts'
 import { PRINTED_BROKER, Program, type Project } from './program.ts'
 
 export const TUTORIAL = 'docs/start/tutorial.md'
@@ -32,7 +32,7 @@ async function runShop(project: Project, broker: string, killNode: () => void): 
     const example = printedExamples().find(({ page, file }) => page === TUTORIAL && file === name)!
     await must('npm', ['install', ...example.packages], project)
     writeFileSync(join(project.cwd, name), example.code.replaceAll(PRINTED_BROKER, broker))
-    return new Program(project, commandFor(example, project.version).split(' '))
+    return new Program(project, example.command.split(' '))
   }
   await using checkout = await start('checkout.mts')
   await checkout.until(/^order 10 is in partition/m)

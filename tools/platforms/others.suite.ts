@@ -3,13 +3,17 @@ import assert from 'node:assert/strict'
 import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { build } from 'esbuild'
-import { orSkip, prepareNode } from '../rig/toolchains.ts'
+import { orSkip } from '../rig/toolchains.ts'
 import { Project } from './project.ts'
 import { ReadmeSteps } from './readme-steps.ts'
 import { prepareArmNode, prepareMuslNode, preparePackage } from './runtimes.ts'
 
-/** Native addons read this file to find out which C library the system has. */
+/**
+ * Native addons read this file to find out which C library the system has. No registry has Node.js
+ * 26 for musl, so an older release gets past the command's check of the version.
+ */
 const LDD_OF_MUSL = `
+  Object.defineProperty(process.versions, 'node', { value: '26.1.0' })
   const fs = require('node:fs')
   const { readFileSync } = fs
   fs.readFileSync = (path, ...rest) =>
@@ -27,11 +31,8 @@ async function installWithNpm(project: Project, ...flags: string[]): Promise<voi
   await project.onHost('npm', ['install', '--no-audit', ...flags, tarball])
 }
 
-/** Adds a package manager, and a Node that runs TypeScript. */
-async function addManager(project: Project, name: string, script: string): Promise<void> {
-  const node = await prepareNode(22)
-  project.addCommand('node', [node])
-  project.addCommand(name, [node, script])
+function addManager(project: Project, name: string, script: string): void {
+  project.addCommand(name, [process.execPath, script])
 }
 
 async function compilePrograms(project: Project): Promise<void> {
@@ -46,13 +47,10 @@ async function useRelease(project: Project, version: string): Promise<void> {
   await installWithNpm(project)
   project.addCommand('node', [node])
   assert.equal((await project.run('node -p process.versions.node')).trim(), version)
-  await compilePrograms(project)
 }
 
 const NODE_PLATFORMS: Readonly<Record<string, (project: Project) => Promise<void>>> = {
-  'on Node.js 20.19.0': (project) => useRelease(project, '20.19.0'),
-  // It is newer than 20.19, but lacks functions that were added to both lines afterwards.
-  'on Node.js 22.0.0': (project) => useRelease(project, '22.0.0'),
+  'on Node.js 26.1.0': (project) => useRelease(project, '26.1.0'),
   async 'on ARM64'(project) {
     const command = await prepareArmNode()
     await installWithNpm(project, '--cpu=arm64')
@@ -66,18 +64,14 @@ const NODE_PLATFORMS: Readonly<Record<string, (project: Project) => Promise<void
     project.env['LIBC'] = 'musl'
   },
   async 'with pnpm'(project) {
-    await addManager(
-      project,
-      'pnpm',
-      join(await preparePackage('pnpm', '10.34.11'), 'bin/pnpm.cjs'),
-    )
+    addManager(project, 'pnpm', join(await preparePackage('pnpm', '10.34.11'), 'bin/pnpm.cjs'))
     const tarball = await project.create()
     await project.run(`pnpm add --store-dir ${project.root}/store ${tarball}`)
     project.odradek = 'node_modules/.bin/odradek'
   },
   async 'with Yarn PnP'(project) {
     const yarn = await preparePackage('@yarnpkg/cli-dist', '4.19.0')
-    await addManager(project, 'yarn', join(yarn, 'bin/yarn.js'))
+    addManager(project, 'yarn', join(yarn, 'bin/yarn.js'))
     const tarball = await project.create()
     Object.assign(project.env, {
       YARN_NPM_REGISTRY_SERVER: (await project.onHost('npm', ['config', 'get', 'registry'])).trim(),

@@ -11,7 +11,7 @@ const LIBZSTD = brotliCompressSync(libzstdBinary()).toString('base64')
 const FOR_NODE = {
   bundle: true,
   platform: 'node',
-  target: 'node20',
+  target: 'node26',
   legalComments: 'none',
   logLevel: 'warning',
   // This makes a bundle a third smaller. Names are kept for stack traces.

@@ -48,6 +48,28 @@ describe('tools/release/program', () => {
   })
   afterEach(() => rmSync(root, { recursive: true, force: true }))
 
+  it('runs only on the Node.js versions that package.json allows', () => {
+    const { engines } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
+    const [major, minor] = engines.node.slice('>='.length).split('.').map(Number)
+    const startAs = (version: string) => {
+      const preload = join(root, 'version.cjs')
+      writeFileSync(
+        preload,
+        `Object.defineProperty(process.versions, 'node', {value:'${version}'})`,
+      )
+      const args = ['--require', preload, join(folder, 'odradek.cjs')]
+      return spawnSync(process.execPath, args, { encoding: 'utf8' })
+    }
+    for (const version of [`${major}.${minor}.0`, `${major + 1}.0.0`]) {
+      assert.equal(startAs(version).stdout, 'modules')
+    }
+    for (const version of [`${major}.${minor - 1}.9`, `${major - 2}.${minor + 1}.0`]) {
+      const { status, stderr } = startAs(version)
+      assert.equal(status, 1)
+      assert.ok(stderr.includes(`${major}.${minor} or newer is required, but this is ${version}`))
+    }
+  })
+
   const output = (...flags: string[]): string => {
     const words = ['--require', join(root, 'listen.cjs'), ...flags, join(folder, 'odradek.cjs')]
     const { stdout, stderr } = spawnSync(process.execPath, words, { encoding: 'utf8' })

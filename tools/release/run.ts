@@ -9,7 +9,6 @@
 import { createHash } from 'node:crypto'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { groupBy } from '../../base/group-by.ts'
 import { RECORDS_VERSION } from '../../kafka/metadata/image/features.ts'
 import { PEER_VERSIONS } from '../../kafka/peer-versions.ts'
 import { VERSION } from '../../node/version.ts'
@@ -41,7 +40,7 @@ async function problems(version: string): Promise<string[]> {
 /** This does not stop a release, because the parts may have passed on another machine. */
 function reportParts(): void {
   const outcomes = new Outcomes(ROOT)
-  for (const [verdict, parts] of groupBy(PARTS, ({ name }) => verdictOf(outcomes.get(name)))) {
+  for (const [verdict, parts] of Map.groupBy(PARTS, ({ name }) => verdictOf(outcomes.get(name)))) {
     const names = parts.map(({ name }) => name).join(' ')
     if (verdict !== 'passed') say(`warning: parts of .ci/long on this commit, ${verdict}: ${names}`)
   }

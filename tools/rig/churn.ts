@@ -3,7 +3,6 @@
  * chaos tests and the churn benchmarks use it. To be fast, it sends only the requests that create
  * the state, and shares its connections among the applications.
  */
-import { groupBy } from '../../base/group-by.ts'
 import type { ApiSchema } from '../../base/wire/api-schema.ts'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { partitionOf } from '../../base/wire/coordinator-partition.ts'
@@ -168,7 +167,7 @@ export class Churn {
     }
     return this.#retry(produce, isRetriableCode, async () => {
       const { partitions } = await this.#cluster.topic(TOPIC)
-      const byLeader = groupBy([...unwritten], (index) => partitions[index]!.leaderId)
+      const byLeader = Map.groupBy([...unwritten], (index) => partitions[index]!.leaderId)
       return firstError(await Promise.all([...byLeader].map(sendTo)))
     })
   }

@@ -340,7 +340,7 @@ export function* recordValues(
   start: number,
   end: number,
 ): Generator<{ offset: number; value: Buffer }> {
-  for (let at = start; at + BATCH_HEADER_BYTES <= end; ) {
+  for (let at = start; at + BATCH_HEADER_BYTES <= end;) {
     const batchEnd = at + 12 + buffer.readInt32BE(at + 8)
     if (batchEnd > end) return
     const baseOffset = Number(buffer.readBigInt64BE(at))

@@ -344,7 +344,7 @@ async function showsNode(port: number): Promise<boolean> {
   const response = await new Promise<Buffer | undefined>((resolve) => {
     const socket = openSocket(port, '127.0.0.1', () => socket.write(request))
     socket.setTimeout(1_000, () => socket.destroy())
-    socket.once('data', (chunk) => {
+    socket.once('data', (chunk: Buffer) => {
       resolve(chunk)
       socket.destroy()
     })

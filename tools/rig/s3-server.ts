@@ -99,7 +99,7 @@ export class S3Server {
 
   async keys(): Promise<string[]> {
     const keys: string[] = []
-    for (let token: string | undefined; ; ) {
+    for (let token: string | undefined; ;) {
       const page = await this.store.list('', token)
       keys.push(...page.keys)
       token = page.next

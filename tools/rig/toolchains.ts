@@ -280,16 +280,11 @@ export async function prepareRelease(commit: string): Promise<string> {
   return join(directory, 'dist/node/odradek.cjs')
 }
 
-/** Returns a Node binary of at least 22.22 and the directory that has @platformatic/kafka. */
-export async function prepareNode22(): Promise<{ node: string; directory: string }> {
+/** Returns the directory of @platformatic/kafka. */
+export function preparePlatformatic(): Promise<string> {
   const names = ['package.json', 'package-lock.json', 'driver.mjs', 'mechanisms.mjs']
-  const files = names.map((name) => `node22/${name}`)
-  const directory = await cached('node22', files, (target) => installPackages(files, target))
-  const own = join(directory, `node_modules/node-${process.platform}-${process.arch}/bin/node`)
-  if (existsSync(own)) return { node: own, directory }
-  const [major, minor] = process.versions.node.split('.').map(Number)
-  if (major! > 22 || (major === 22 && minor! >= 22)) return { node: process.execPath, directory }
-  throw new Unavailable(`because there is no Node 22 for ${process.platform}-${process.arch}`)
+  const files = names.map((name) => `platformatic/${name}`)
+  return cached('platformatic', files, (target) => installPackages(files, target))
 }
 
 /** Returns the directory of @confluentinc/kafka-javascript. */

@@ -1,5 +1,5 @@
 /** Seeds every fast-check property and sample that has no seed of its own. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SEED } from '../../base/testing/test-run.ts'
 
 fc.configureGlobal({ seed: SEED })

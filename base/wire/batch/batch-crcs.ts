@@ -28,7 +28,7 @@ const positions = new Uint32Array(BATCHES_PER_PASS)
  */
 export function areCrcsValid(buffer: Buffer, start: number, end: number): boolean {
   const view = new DataView(buffer.buffer, buffer.byteOffset, buffer.length)
-  for (let first = start; ; ) {
+  for (let first = start; ;) {
     let at = first
     let count = 0
     let crc = 0

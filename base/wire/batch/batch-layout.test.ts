@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { varintBytes, writeVarint } from '../../bytes.ts'
 import {
   readInt16,
@@ -15,10 +15,10 @@ import { RecordCursor } from './record-cursor.ts'
 const INT64_MAX = 2n ** 63n - 1n
 
 describe('base/wire/batch/batch-layout', () => {
-  it('reads and writes integers as Buffer does', () => {
+  it('reads and writes integers as Buffer does', async () => {
     const expected = Buffer.alloc(24)
     const bytes = Buffer.alloc(24)
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer(), fc.maxSafeInteger(), fc.nat(9), (word, long, at) => {
         expected.writeInt32BE(word, at)
         writeInt32(bytes, at, word)
@@ -35,9 +35,9 @@ describe('base/wire/batch/batch-layout', () => {
     )
   })
 
-  it('reads an int64 exactly, or as an unsafe number with the same sign', () => {
+  it('reads an int64 exactly, or as an unsafe number with the same sign', async () => {
     const bytes = Buffer.alloc(8)
-    fc.assert(
+    await fc.assert(
       fc.property(fc.bigInt({ min: -INT64_MAX - 1n, max: INT64_MAX }), (value) => {
         bytes.writeBigInt64BE(value)
         const read = readInt64(bytes, 0)
@@ -55,8 +55,8 @@ describe('base/wire/batch/batch-layout', () => {
     }
   })
 
-  it('writes varints of the computed size, which the cursor reads back', () => {
-    fc.assert(
+  it('writes varints of the computed size, which the cursor reads back', async () => {
+    await fc.assert(
       fc.property(timestampDeltas(), fc.integer(), (timestampDelta, offsetDelta) => {
         const bodyBytes = 1 + varintBytes(timestampDelta) + varintBytes(offsetDelta) + 3
         const record = Buffer.alloc(40, 0xff)
@@ -96,8 +96,8 @@ describe('base/wire/batch/batch-layout', () => {
     }
   })
 
-  it('terminates and stays within its range for any input', () => {
-    fc.assert(
+  it('terminates and stays within its range for any input', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), fc.nat(20), (bytes, margin) => {
         const end = Math.max(0, bytes.length - margin)
         const cursor = new RecordCursor()

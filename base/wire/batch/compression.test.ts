@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { gunzipSync, gzipSync } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   CODECS,
   type Codec,
@@ -12,7 +12,7 @@ import {
   decompressNew,
   isReadableByAll,
 } from './compression.ts'
-import { storeZstd, zstdFrames } from './zstd.ts'
+import { zstdFrames } from './zstd.ts'
 
 const decompressZstd = (bytes: Buffer, limitBytes: number) =>
   decompressNew('zstd', bytes, limitBytes)
@@ -89,10 +89,10 @@ describe('base/wire/batch/compression', () => {
       }
     })
 
-    it(`rejects corrupt ${codec} with a DecompressionError, in bounded time`, () => {
+    it(`rejects corrupt ${codec} with a DecompressionError, in bounded time`, async () => {
       const packed = compress(codec, PLAIN.subarray(0, 20_000))
       const damage = fc.array(fc.tuple(fc.nat(packed.length - 1), fc.nat(255)), { minLength: 1 })
-      fc.assert(
+      await fc.assert(
         fc.property(damage, (changes) => {
           const bytes = Buffer.from(packed)
           for (const [at, value] of changes) bytes[at] = value
@@ -107,8 +107,8 @@ describe('base/wire/batch/compression', () => {
       )
     })
 
-    it(`rejects random bytes as ${codec}`, () => {
-      fc.assert(
+    it(`rejects random bytes as ${codec}`, async () => {
+      await fc.assert(
         fc.property(fc.uint8Array({ minLength: 1, maxLength: 200 }), (bytes) => {
           const fault = faultOf(() => decompress(codec, bytes, 1000))
           assert.ok(fault !== undefined || codec === 'snappy')
@@ -175,7 +175,7 @@ describe('base/wire/batch/compression', () => {
 
   it('ignores zstd skippable frames', () => {
     const skippable = Buffer.from('532a4d1803000000616263', 'hex')
-    const packed = Buffer.concat([skippable, storeZstd(PLAIN), skippable])
+    const packed = Buffer.concat([skippable, compress('zstd', PLAIN), skippable])
     assert.ok(decompressZstd(packed, PLAIN.length).equals(PLAIN))
   })
 

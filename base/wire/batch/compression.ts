@@ -11,7 +11,7 @@ import { ownRequire } from '../../real/modules.ts'
 import { DecompressionError, tooLarge } from './decompression-error.ts'
 import { decodeLz4, encodeLz4, fullLz4BlockBytes, isPlainLz4 } from './lz4-frame.ts'
 import * as portable from './portable-blocks.ts'
-import { decodeZstdFrames, storeZstd, withoutChecksum, zstdFrames } from './zstd.ts'
+import { decodeZstdFrames, withoutChecksum, zstdFrames } from './zstd.ts'
 
 export { DecompressionError, type DecompressionFault } from './decompression-error.ts'
 
@@ -28,12 +28,6 @@ interface Snappy {
 interface Lz4 {
   compressSync(input: Uint8Array): Buffer
   uncompressSync?(input: Uint8Array): Buffer
-}
-
-/** The zstd functions of Node 22.15 and later, which the Node 20 type definitions lack. */
-interface ZlibWithZstd {
-  zstdCompressSync?: (bytes: Uint8Array) => Buffer
-  zstdDecompressSync?: (bytes: Uint8Array, options: { maxOutputLength: number }) => Buffer
 }
 
 // The native codecs are loaded on first use, which saves memory and startup time.
@@ -79,11 +73,6 @@ function decodeLz4Natively(block: Buffer, sizeBytesMax: number): Buffer | undefi
   }
 }
 
-/** False if `compress` can only produce a valid but uncompressed stream: zstd before Node 22.15. */
-export function canCompress(codec: Codec): boolean {
-  return codec !== 'zstd' || (zlib as ZlibWithZstd).zstdCompressSync !== undefined
-}
-
 export function compress(codec: Codec, bytes: Uint8Array): Buffer {
   switch (codec) {
     case 'none':
@@ -96,7 +85,7 @@ export function compress(codec: Codec, bytes: Uint8Array): Buffer {
       // The codec puts the uncompressed size in four bytes before each block.
       return encodeLz4(asBuffer(bytes), (block) => lz4().compressSync(block).subarray(4))
     case 'zstd':
-      return encodeZstd(bytes)
+      return zlib.zstdCompressSync(bytes)
   }
 }
 
@@ -287,12 +276,6 @@ function uncompressSnappy(block: Buffer): Buffer {
 
 // zstd
 
-function encodeZstd(bytes: Uint8Array): Buffer {
-  const { zstdCompressSync } = zlib as ZlibWithZstd
-  if (zstdCompressSync === undefined) return storeZstd(bytes)
-  return zstdCompressSync(bytes)
-}
-
 /**
  * Logs may hold frames that are no longer accepted: those with a wrong content checksum, and the
  * malformed ones that Node's own decoder overlooks. The batch's CRC makes the checksum redundant.
@@ -302,11 +285,10 @@ function decodeStoredZstd(bytes: Uint8Array, limitBytes: number): Buffer {
   try {
     return Buffer.from(decodeZstdFrames(frames.map(withoutChecksum), limitBytes))
   } catch (error) {
-    const { zstdDecompressSync } = zlib as ZlibWithZstd
     const isCorrupt = error instanceof DecompressionError && error.fault === 'corrupt'
-    if (!isCorrupt || zstdDecompressSync === undefined || limitBytes === 0) throw error
+    if (!isCorrupt || limitBytes === 0) throw error
     try {
-      return zstdDecompressSync(bytes, { maxOutputLength: limitBytes })
+      return zlib.zstdDecompressSync(bytes, { maxOutputLength: limitBytes })
     } catch {
       throw error
     }

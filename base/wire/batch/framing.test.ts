@@ -1,7 +1,4 @@
-/**
- * Whether a stream is valid must not depend on the Node release, which supplies gzip and, from
- * 22.15, a zstd decoder of its own. `.ci/run` also runs this file on the newest Node.
- */
+/** Whether a stream is valid must not depend on the Node release, which has its own decoders. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
@@ -10,7 +7,6 @@ import { SimRandom } from '../../sim/random.ts'
 import { seeds } from '../../testing/test-run.ts'
 import { compress, DecompressionError, decompress, decompressNew } from './compression.ts'
 import { decodeLz4 } from './lz4-frame.ts'
-import { storeZstd } from './zstd.ts'
 
 /** A frame without a checksum, whose literals are in four Huffman streams. */
 const SMALL_FRAME = 'base/wire/testdata/compressed/small.zst'
@@ -84,7 +80,7 @@ describe('base/wire/batch: framing of compressed streams', () => {
 
   it('zstd: verifies the content checksum', () => {
     for (const [length, expected] of CHECKSUMS) {
-      const frame = storeZstd(sample(length))
+      const frame = compress('zstd', sample(length))
       frame[4]! |= 4
       const checksum = Buffer.alloc(4)
       checksum.writeUInt32LE(expected)
@@ -107,7 +103,6 @@ describe('base/wire/batch: framing of compressed streams', () => {
 
   it('zstd: reaches the same verdict for flipped bits on every Node version', () => {
     const packed = readFileSync(new URL(`../../../../${SMALL_FRAME}`, import.meta.url))
-    const native = (zlib as { zstdDecompressSync?: (bytes: Buffer) => Buffer }).zstdDecompressSync
     const verdicts = createHash('sha256')
     for (let bit = 0; bit < packed.length * 8; bit += 3) {
       const bytes = Buffer.from(packed)
@@ -116,8 +111,7 @@ describe('base/wire/batch: framing of compressed streams', () => {
       verdicts.update(`${output}\n`)
       const stored = outputOf(() => decompress('zstd', bytes, 100_000))
       if (output !== undefined) assert.equal(stored, output)
-      if (native === undefined) continue
-      const nativeOutput = outputOf(() => native(bytes))
+      const nativeOutput = outputOf(() => zlib.zstdDecompressSync(bytes))
       if (output !== undefined) assert.equal(nativeOutput, output, `clients read bit ${bit} alike`)
       // Releases that validated with Node's decoder may have stored any such block.
       if (bit >= 80) assert.equal(stored ?? '', nativeOutput ?? '', `bit ${bit} stays readable`)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SimRandom } from '../../sim/random.ts'
 import { seeds } from '../../testing/test-run.ts'
 import { decodeLz4Block, SLACK_BYTES } from './lz4-block.ts'
@@ -73,17 +73,17 @@ describe('base/wire/batch/portable-blocks', () => {
     ['snappy', portable.compressSnappy, portable.uncompressSnappy, 3],
     ['lz4-napi', portable.compressLz4, uncompressLz4, 4],
   ] as const) {
-    it(`reads and writes the blocks of ${name}`, () => {
+    it(`reads and writes the blocks of ${name}`, async () => {
       const { compressSync, uncompressSync } = native(name)
       const agrees = fc.property(inputs, (input) => {
         assert.ok(uncompress(compressSync(input)).equals(input))
         assert.ok(uncompressSync(compress(input)).equals(input))
       })
-      fc.assert(agrees)
+      await fc.assert(agrees)
       assert.ok(compress(Buffer.from('record '.repeat(1000))).length < 400)
     })
 
-    it(`returns a result or throws RangeError for a corrupt block of ${name}`, () => {
+    it(`returns a result or throws RangeError for a corrupt block of ${name}`, async () => {
       const survives = fc.property(inputs, fc.nat(), fc.nat(255), (input, at, byte) => {
         const block = compress(input)
         block[sizeBytes + (at % block.length)] = byte
@@ -93,7 +93,7 @@ describe('base/wire/batch/portable-blocks', () => {
           assert.ok(error instanceof RangeError)
         }
       })
-      fc.assert(survives)
+      await fc.assert(survives)
     })
   }
 })

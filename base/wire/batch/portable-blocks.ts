@@ -21,7 +21,7 @@ type Emit = (start: number, end: number, distance: number, length: number) => vo
 function findMatches(input: Buffer, emit: Emit): void {
   const seen = new Int32Array(1 << HASH_BITS).fill(-DISTANCE_MAX - 1)
   let start = 0
-  for (let at = 0; at < input.length - LAST_MATCH_BYTES; ) {
+  for (let at = 0; at < input.length - LAST_MATCH_BYTES;) {
     const word = input.readInt32LE(at)
     const slot = Math.imul(word, 0x9e3779b1) >>> (32 - HASH_BITS)
     const from = seen[slot]!

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { AssertionFailed } from '../../assert.ts'
 import { CorruptionError } from '../../errors.ts'
 import {
@@ -169,8 +169,8 @@ describe('base/wire/batch/records', () => {
   }
 
   for (const codec of CODECS) {
-    it(`round-trips records with ${codec}`, () => {
-      fc.assert(
+    it(`round-trips records with ${codec}`, async () => {
+      await fc.assert(
         fc.property(anyRecords, fc.nat(2 ** 40), (records, baseOffset) => {
           const batch = encodeBatch(records, { compression: codec, baseOffset, leaderEpoch: 4 })
           const header = readBatchHeader(batch, 0)
@@ -240,9 +240,9 @@ describe('base/wire/batch/records', () => {
     assert.throws(() => encodeBatch([{ ...record, timestampMs: 1.5 }]), AssertionFailed)
   })
 
-  it('returns a verdict or throws CorruptionError for random bytes', () => {
+  it('returns a verdict or throws CorruptionError for random bytes', async () => {
     const verdict = new BatchVerdict()
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (noise) => {
         judge(Buffer.from(noise), verdict, false)
       }),
@@ -251,10 +251,10 @@ describe('base/wire/batch/records', () => {
   })
 
   for (const codec of CODECS) {
-    it(`handles mutated ${codec} batches, with and without a valid CRC`, () => {
+    it(`handles mutated ${codec} batches, with and without a valid CRC`, async () => {
       const verdict = new BatchVerdict()
       const mutation = fc.tuple(fc.nat(400), fc.nat(255))
-      fc.assert(
+      await fc.assert(
         fc.property(
           anyRecords,
           fc.array(mutation, { minLength: 1, maxLength: 5 }),

@@ -1,6 +1,6 @@
 /**
- * Zstandard frames (RFC 8878): the checks of their structure, around libzstd's decoder, and an
- * encoder that stores data uncompressed. See docs/internals/decisions/0024-zstd-decoder.md.
+ * Zstandard frames (RFC 8878): the checks of their structure, around libzstd's decoder. See
+ * docs/internals/decisions/0024-zstd-decoder.md.
  */
 import { tooLarge } from './decompression-error.ts'
 import { corrupt, runLibzstd } from './libzstd.ts'
@@ -14,7 +14,6 @@ const BLOCK_BYTES_MAX = 128 * 1024
 /** The default window limit of libzstd: 2^27 bytes. */
 const WINDOW_BYTES_MAX = 2 ** 27
 
-const RAW = 0
 const RLE = 1
 const COMPRESSED = 2
 
@@ -136,29 +135,4 @@ function readFrameHeader(source: Uint8Array, at: number, end: number): FrameHead
   if (windowBytes > WINDOW_BYTES_MAX) throw corrupt('the window is too large')
   const declaredBytes = sizeBytes > 0 ? size : undefined
   return { declaredBytes, hasChecksum: (descriptor & CHECKSUM_FLAG) !== 0, blocksAt }
-}
-
-/**
- * Writes a valid but uncompressed frame of raw blocks, with RLE blocks for runs of one byte. Node
- * 20 has no zstd encoder, so this is used when a topic requires zstd and the producer sent another
- * codec.
- */
-export function storeZstd(bytes: Uint8Array): Buffer {
-  const blocks = Math.max(1, Math.ceil(bytes.length / BLOCK_BYTES_MAX))
-  const target = Buffer.allocUnsafe(9 + blocks * 3 + bytes.length)
-  target.writeUInt32LE(FRAME_MAGIC, 0)
-  target[4] = 0xa0 // single segment, content size in 4 bytes
-  target.writeUInt32LE(bytes.length, 5)
-  let to = 9
-  for (let i = 0; i < blocks; i++) {
-    const block = bytes.subarray(i * BLOCK_BYTES_MAX, (i + 1) * BLOCK_BYTES_MAX)
-    const isRun = block.length > 1 && block.every((byte) => byte === block[0])
-    const isLast = i === blocks - 1 ? 1 : 0
-    target.writeUIntLE((block.length << 3) | ((isRun ? RLE : RAW) << 1) | isLast, to, 3)
-    to += 3
-    const stored = isRun ? block.subarray(0, 1) : block
-    target.set(stored, to)
-    to += stored.length
-  }
-  return target.subarray(0, to)
 }

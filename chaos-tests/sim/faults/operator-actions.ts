@@ -201,7 +201,7 @@ export function makeActs(random: SimRandom, site: Site): ActStep[] {
   const favourite = random.pick(kinds.includes('force-leader') ? expendable : places)
   const deck = kinds.flatMap((name) => Array<ActName>(WEIGHTS[name]).fill(name))
   const generator = new ActGenerator(random, site.nodes)
-  for (let atMs = 0; ; ) {
+  for (let atMs = 0; ;) {
     atMs += Math.ceil(-Math.log(1 - random.unit()) * gapMs)
     if (atMs >= safetyMs) break
     const name = random.pick(deck)

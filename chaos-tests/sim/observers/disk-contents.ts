@@ -24,7 +24,7 @@ export type DiskBatch = readonly [baseOffset: number, lastOffset: number, crc: n
 /** Returns the complete batches in file order, resynchronizing after a corrupt length field. */
 export function batchesOf(content: Buffer): DiskBatch[] {
   const batches: DiskBatch[] = []
-  for (let at = 0; at + HEADER_BYTES <= content.length; ) {
+  for (let at = 0; at + HEADER_BYTES <= content.length;) {
     const end = at + 12 + content.readInt32BE(at + LENGTH_AT)
     if (end > content.length || end < at + HEADER_BYTES) {
       at = nextValidBatch(content, at + 1)

@@ -34,10 +34,10 @@ export function withJournal(disk: SimDisk, logDirectory: string, segment: string
 }
 
 function* entriesOf(file: Buffer, salt: string) {
-  for (let frame = 0; file.toString('hex', frame, frame + 8) === salt; ) {
+  for (let frame = 0; file.toString('hex', frame, frame + 8) === salt;) {
     const end = frame + HEADER_BYTES + file.readUInt32BE(frame + BODY_BYTES_AT)
     if (end === frame + HEADER_BYTES) return
-    for (let at = frame + HEADER_BYTES; at < end; ) {
+    for (let at = frame + HEADER_BYTES; at < end;) {
       const bytesAt = at + ENTRY_NAME_AT + file.readUInt16BE(at + 20)
       const bytes = file.subarray(bytesAt, bytesAt + file.readUInt32BE(at + 16))
       const name = file.toString('utf8', at + ENTRY_NAME_AT, bytesAt)

@@ -1,6 +1,6 @@
 /** The code that a node runs: either this build or another one in a mixed-version cluster. */
 import { existsSync } from 'node:fs'
-import { register } from 'node:module'
+import { registerHooks } from 'node:module'
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { loadSettings } from '../../../kafka/config/load.ts'
@@ -11,6 +11,17 @@ export interface Build {
   readonly start: typeof Node.start
 }
 
+/**
+ * The modules that define error classes. They resolve to this build's copies, so that `instanceof`
+ * in another build recognises the simulation's errors.
+ */
+const SHARED: ReadonlySet<string> = new Set([
+  'base/assert.js',
+  'base/errors.js',
+  'base/object-store.js',
+  'base/rpc.js',
+])
+
 export const OWN_BUILD: Build = { loadSettings, start: Node.start.bind(Node) }
 
 /**
@@ -20,7 +31,13 @@ export const OWN_BUILD: Build = { loadSettings, start: Node.start.bind(Node) }
 export async function loadBuild(directory: string): Promise<Build> {
   const other = `${pathToFileURL(resolve(directory, 'dist')).href}/`
   const own = new URL('../../../', import.meta.url).href
-  register('./build-hooks.js', import.meta.url, { data: { other, own } })
+  registerHooks({
+    resolve(specifier, context, next) {
+      const found = next(specifier, context)
+      const name = found.url.slice(other.length)
+      return found.url.startsWith(other) && SHARED.has(name) ? { ...found, url: own + name } : found
+    },
+  })
   // Older builds keep the settings code elsewhere.
   const config = ['kafka/config', 'config', 'node/config'].find((folder) =>
     existsSync(resolve(directory, 'dist', folder)),

@@ -36,7 +36,7 @@ class Shrinking {
 
   /** Shrinks until nothing more can be removed or the budget of runs is used up. */
   async run(): Promise<void> {
-    for (let before = Number.POSITIVE_INFINITY; sizeOf(this.plan) < before && this.#isAllowed; ) {
+    for (let before = Number.POSITIVE_INFINITY; sizeOf(this.plan) < before && this.#isAllowed;) {
       before = sizeOf(this.plan)
       await this.#cutTime()
       await this.#reduce<FaultStep>(this.plan.faults, (faults) => ({ ...this.plan, faults }))
@@ -64,9 +64,9 @@ class Shrinking {
 
   async #reduce<T>(entries: readonly T[], planOf: (kept: readonly T[]) => Plan): Promise<void> {
     let kept = entries
-    for (let size = Math.ceil(kept.length / 2); size >= 1; ) {
+    for (let size = Math.ceil(kept.length / 2); size >= 1;) {
       let isSmaller = false
-      for (let start = 0; start < kept.length && this.#isAllowed; ) {
+      for (let start = 0; start < kept.length && this.#isAllowed;) {
         const candidate = [...kept.slice(0, start), ...kept.slice(start + size)]
         if (await this.#try(planOf(candidate))) {
           kept = candidate

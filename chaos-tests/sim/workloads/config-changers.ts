@@ -70,7 +70,7 @@ export async function runTuner(context: ClientContext, spec: TunerSpec): Promise
   // Restore the original configs for the final checks.
   const back = names.map((name) => ({ name, configOperation: DELETE, value: null }))
   // Restore the configs twice, in case an earlier change timed out and is applied late.
-  for (let times = 0; times < 2 && !context.isOver; ) {
+  for (let times = 0; times < 2 && !context.isOver;) {
     if (await alter(cluster, context, topic, back)) times++
     await context.pause(AGAIN_MS)
   }

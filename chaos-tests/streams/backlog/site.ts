@@ -89,7 +89,7 @@ export class Site {
       const consumer = new Fetcher(this.client, { startAt: 'earliest', isolation: 'committed' })
       await consumer.assign(partitions.map((_, partition) => ({ topic, partition })))
       const found = []
-      for (let untilMs = clock.monotonicMs() + WAIT_LIMIT_MS; clock.monotonicMs() < untilMs; ) {
+      for (let untilMs = clock.monotonicMs() + WAIT_LIMIT_MS; clock.monotonicMs() < untilMs;) {
         for (const { key, value, timestampMs } of await consumer.poll()) {
           found.push({ key: String(key), value: JSON.parse(String(value)) as unknown, timestampMs })
         }

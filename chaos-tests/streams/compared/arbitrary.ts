@@ -1,5 +1,5 @@
 /** Random topologies with input, for fast-check. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { InputRecord, JoinWindow, Operator, Topology, Window } from './topology.ts'
 
 /** The type of a stream or table. Two with the same `keys` can be merged or joined. */

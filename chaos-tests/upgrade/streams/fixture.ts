@@ -8,7 +8,6 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
 import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
-import { groupBy } from '../../../base/group-by.ts'
 import { until } from '../../../base/testing/until.ts'
 import { type Client, connect } from '../../../libraries/client/client.ts'
 import { json, string, topic } from '../../../libraries/streams/app.ts'
@@ -91,7 +90,7 @@ export class Stage {
   }
 
   async send(round: number): Promise<void> {
-    for (const [name, input] of groupBy(inputOf(round), (one) => one.topic)) {
+    for (const [name, input] of Map.groupBy(inputOf(round), (one) => one.topic)) {
       const records = input.map(({ key, value, timestampMs }) => ({ key, value, timestampMs }))
       await this.client.send(topic(name, { key: string, value: json<unknown>() }), records)
     }

@@ -2,7 +2,6 @@
  * The application whose state the fixtures hold, its input, and its results by brute force. The
  * fixtures cannot be recorded again from other input, so none of this may change its meaning.
  */
-import { groupBy } from '../../../base/group-by.ts'
 import type * as current from '../../../libraries/streams/app.ts'
 
 export type Library = typeof current
@@ -180,12 +179,12 @@ export const expectedPeople = (): ReadonlyMap<string, Person> => rowsOf('people'
 export function expectedLines({ isBasic }: Variant): string[] {
   const events = recordsOf('events')
   const results: Result[] = [...visitResults(isBasic)]
-  for (const [key, own] of groupBy(events, ({ key }) => key)) {
+  for (const [key, own] of Map.groupBy(events, ({ key }) => key)) {
     results.push(['count', key, own.length])
     const times = own.map(({ timestampMs }) => timestampMs).filter((ms) => ms < END_MS)
     results.push(...windowResults(key, times, isBasic))
   }
-  for (const [key, own] of groupBy(events, ({ value }) => String(Number(value) % 2))) {
+  for (const [key, own] of Map.groupBy(events, ({ value }) => String(Number(value) % 2))) {
     results.push(['sum', key, own.reduce((sum, { value }) => sum + Number(value), 0)])
   }
   for (const { key, value, timestampMs } of events) {
@@ -201,7 +200,7 @@ export function expectedLines({ isBasic }: Variant): string[] {
     }
   }
   const stock = isBasic ? [] : [...rowsOf<Item>('stock')]
-  for (const [shelf, own] of groupBy(stock, ([, item]) => item.shelf)) {
+  for (const [shelf, own] of Map.groupBy(stock, ([, item]) => item.shelf)) {
     results.push(['shelf', shelf, own.length])
   }
   for (const [key, { owner }] of stock) {
@@ -212,7 +211,7 @@ export function expectedLines({ isBasic }: Variant): string[] {
 }
 
 function* windowResults(key: string, times: readonly number[], isBasic: boolean): Iterable<Result> {
-  for (const [startMs, own] of groupBy(times, (ms) => ms - (ms % WINDOW_MS))) {
+  for (const [startMs, own] of Map.groupBy(times, (ms) => ms - (ms % WINDOW_MS))) {
     yield ['tumbling', { key, startMs, endMs: startMs + WINDOW_MS }, own.length]
   }
   let first = 0

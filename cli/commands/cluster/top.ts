@@ -54,7 +54,7 @@ async function top(options: TopOptions): Promise<void> {
     return show(first, lines, format)
   }
   const canQuit = quitOnKey()
-  for (let latest: ThroughputOfCluster | UserError = first; ; ) {
+  for (let latest: ThroughputOfCluster | UserError = first; ;) {
     process.stdout.write(CLEAR)
     if (latest instanceof UserError) print(`${latest.message}\nretrying`)
     else show(latest, lines, format)

@@ -15,7 +15,7 @@ import { withoutSecretSettings, withoutSecrets } from './redaction.ts'
 /** Parses a tar archive into the name and text of each entry. */
 function entriesOf(archive: Buffer): Map<string, string> {
   const entries = new Map<string, string>()
-  for (let at = 0; archive[at] !== 0; ) {
+  for (let at = 0; archive[at] !== 0;) {
     const text = (from: number, to: number) =>
       archive.toString('utf8', at + from, at + to).split('\0', 1)[0]!
     const size = Number.parseInt(text(124, 136), 8)

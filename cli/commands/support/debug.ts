@@ -145,7 +145,7 @@ interface NodePages {
 async function pagesOf(address: URL, http: HttpClient): Promise<NodePages> {
   const folder = `node-${address.host.replace(/[^\w.-]/g, '_').slice(0, 60)}`
   const node: NodePages = { entries: [] }
-  for (let pages = [...PAGES]; pages.length > 0; ) {
+  for (let pages = [...PAGES]; pages.length > 0;) {
     const [path, name] = pages.shift()!
     const url = new URL(path, address)
     try {

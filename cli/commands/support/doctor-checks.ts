@@ -28,23 +28,12 @@ const CERTIFICATE_GOOD_MS = 30 * 86_400_000
 /** A time before this release was built means that the clock is not set. */
 const EARLIEST_MS = 1_767_225_600_000 // 2026-01-01
 const CONNECT_TIMEOUT_MS = 3000
-const NODE_NEEDED = [20, 19] as const
 
 export const finding = (check: string, verdict: Verdict, says: string): Finding => ({
   check,
   verdict,
   says,
 })
-
-/** Checks the Node.js version, given in the format of process.versions.node. */
-export function versionFinding(running: string): Finding {
-  const [major = 0, minor = 0] = running.split('.').map(Number)
-  const [needMajor, needMinor] = NODE_NEEDED
-  const isEnough = major > needMajor || (major === needMajor && minor >= needMinor)
-  if (isEnough) return finding('node', 'ok', `Node ${running}`)
-  const need = NODE_NEEDED.join('.')
-  return finding('node', 'fail', `Node ${running} is too old; install ${need} or newer`)
-}
 
 /** Checks the open file limit. `limits` is the text of /proc/self/limits, if that exists. */
 export function openFilesFinding(limits: string | undefined): Finding {
@@ -71,7 +60,7 @@ export function diskFinding(directory: string): Finding {
     const why = code === 'EROFS' ? 'is on a read-only file system' : `is not writable (${code})`
     return finding(check, 'fail', `${place} ${why}; make it writable, or change log.dirs`)
   }
-  return spaceFinding(place, spaceOf(place, statfsSync(place)))
+  return spaceFinding(place, spaceOf(statfsSync(place)))
 }
 
 export function spaceFinding(

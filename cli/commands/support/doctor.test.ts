@@ -15,7 +15,6 @@ import {
   openFilesFinding,
   portFinding,
   spaceFinding,
-  versionFinding,
 } from './doctor-checks.ts'
 
 const NOW_MS = Date.parse('2026-11-25T12:00:00Z')
@@ -32,14 +31,6 @@ const portOf = (server: Server): number => (server.address() as AddressInfo).por
 const closed = (server: Server) => new Promise<void>((resolve) => server.close(() => resolve()))
 
 describe('cli/commands/support/doctor', () => {
-  it('asks for a newer Node where this one is too old', () => {
-    assert.match(versionFinding('18.20.1').says, /install 20.19 or newer/)
-    assert.match(versionFinding('20.18.3').says, /install 20.19 or newer/)
-    for (const version of ['20.19.0', '22.1.0', '26.0.0']) {
-      assert.equal(versionFinding(version).verdict, 'ok')
-    }
-  })
-
   it('reports a low open file limit', () => {
     const limits = (soft: string) =>
       `Max processes   1   1  processes\nMax open files  ${soft}  9  files\n`

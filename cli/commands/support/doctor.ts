@@ -61,7 +61,6 @@ import {
   finding,
   openFilesFinding,
   portFinding,
-  versionFinding,
 } from './doctor-checks.ts'
 import { diagnosisFindings } from './doctor-diagnosis.ts'
 
@@ -111,7 +110,6 @@ async function doctor(file: string | undefined, given: DoctorOptions): Promise<v
   const unit = file === undefined ? undefined : unitOf(file)
   const limit = unit?.openFileLimit
   const findings = [
-    versionFinding(process.versions.node),
     openFilesFinding(limit ? `Max open files ${limit}` : systemText('/proc/self/limits')),
   ]
   const { settings, complaint } = file === undefined ? {} : settingsOf(file, options)

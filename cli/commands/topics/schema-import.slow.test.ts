@@ -71,7 +71,7 @@ describe('cli/commands/topics/schema-import', () => {
       failed.add(step)
       throw new RegistryError(UNAVAILABLE, 'down')
     })
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       isDone = await importRegistry(source, failing).then(
         () => true,
         (error: Error) => !/^failed to import .+: down/.test(error.message) && assert.fail(error),

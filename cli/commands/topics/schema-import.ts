@@ -104,7 +104,7 @@ async function fingerprintsOf(client: RestClient) {
   let highestId = 0
   for (const deleted of [true, false]) {
     // A registry may limit a page further, or ignore the offset.
-    for (let offset = 0, hasNew = true; hasNew; ) {
+    for (let offset = 0, hasNew = true; hasNew;) {
       const path = `/schemas?deleted=${deleted}&offset=${offset}&limit=${VERSIONS_PER_PAGE}`
       const page = await optional<VersionBody[]>(client, path, [
         ...UNSUPPORTED,

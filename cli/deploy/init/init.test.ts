@@ -12,7 +12,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { UserError } from '../../../base/errors.ts'
 import { skip } from '../../../base/testing/skip.ts'
 import { loadSettings } from '../../../kafka/config/load.ts'
@@ -55,7 +55,7 @@ describe('cli/deploy/init', () => {
     return settings
   }
 
-  it('writes folders that are secure for any hosts and ports', () => {
+  it('writes folders that are secure for any hosts and ports', async () => {
     const host = fc.constantFrom(
       '10.0.0.1',
       '10.0.0.2',
@@ -86,7 +86,7 @@ describe('cli/deploy/init', () => {
         assert.ok(certificate.checkHost(advertised.host) ?? certificate.checkIP(advertised.host))
       }
     })
-    fc.assert(property, { numRuns: 15 })
+    await fc.assert(property, { numRuns: 15 })
   })
 
   it('changes only the certificates when it runs again', () => {

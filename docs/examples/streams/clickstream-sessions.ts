@@ -1,7 +1,7 @@
 // Groups each user's page views into visits, and reports a visit after 30 minutes of inactivity.
 //
 //   npx odradek topic create clicks
-//   npx tsx docs/examples/streams/clickstream-sessions.ts
+//   node docs/examples/streams/clickstream-sessions.ts
 //   npx odradek produce clicks -k ann '{"page":"/home","atMs":0}'
 //   npx odradek produce clicks -k ann '{"page":"/shop","atMs":60000}'
 //   npx odradek produce clicks -k ann '{"page":"/home","atMs":7200000}'

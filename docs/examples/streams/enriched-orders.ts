@@ -2,7 +2,7 @@
 //
 //   npx odradek topic create customers
 //   npx odradek topic create purchases
-//   npx tsx docs/examples/streams/enriched-orders.ts
+//   node docs/examples/streams/enriched-orders.ts
 //   npx odradek produce customers -k c1 '{"name":"Ann","city":"Prague"}'
 //   npx odradek produce purchases -k o1 '{"customer":"c1","amount":30}'
 //   npx odradek consume enriched-orders --from-beginning

@@ -1,7 +1,7 @@
 // Raises an alert when a card is used for the fourth time within any five minutes.
 //
 //   npx odradek topic create card-uses
-//   npx tsx docs/examples/streams/fraud-alert.ts
+//   node docs/examples/streams/fraud-alert.ts
 //   for use in 1 2 3 4; do npx odradek produce card-uses -k card-7 '{"amount":20}'; done
 //   npx odradek consume fraud-alerts --from-beginning
 import { app, json, sliding, string, topic } from 'odradek/streams'

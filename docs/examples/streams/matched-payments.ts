@@ -3,7 +3,7 @@
 //
 //   npx odradek topic create placed-orders
 //   npx odradek topic create payments
-//   npx tsx docs/examples/streams/matched-payments.ts
+//   node docs/examples/streams/matched-payments.ts
 //   npx odradek produce placed-orders -k o1 '{"amount":30}'
 //   npx odradek produce payments -k o1 '{"method":"card"}'
 //   npx odradek consume paid-orders --from-beginning

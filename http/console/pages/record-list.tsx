@@ -1,7 +1,6 @@
 /** The results of a search, and the live tail. */
 
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
-import { groupBy } from '../../../base/group-by.ts'
 import type { ScanEnd, ScanProgress, TopicRecord, UnexaminedRecord } from '../../api/records.ts'
 import type { RequestOf } from '../../api/routes.ts'
 import { parseFilter } from '../../decoder/filter-syntax.ts'
@@ -96,11 +95,13 @@ function totalsOf({ earlier, progress, end }: Scan): Totals {
     (earlier?.[field] ?? 0) + (progress?.[field] ?? 0)
   // The ranges of one partition are adjacent.
   const all = [...(earlier?.covered ?? []), ...(end?.covered ?? [])]
-  const covered = [...groupBy(all, ({ partition }) => partition)].map(([partition, ranges]) => ({
-    partition,
-    fromOffset: String(Math.min(...ranges.map((one) => Number(one.fromOffset)))),
-    toOffset: String(Math.max(...ranges.map((one) => Number(one.toOffset)))),
-  }))
+  const covered = [...Map.groupBy(all, ({ partition }) => partition)].map(
+    ([partition, ranges]) => ({
+      partition,
+      fromOffset: String(Math.min(...ranges.map((one) => Number(one.fromOffset)))),
+      toOffset: String(Math.max(...ranges.map((one) => Number(one.toOffset)))),
+    }),
+  )
   return {
     scannedRecords: sum('scannedRecords'),
     scannedBytes: sum('scannedBytes'),

@@ -97,7 +97,7 @@ export class Shop {
   }
 
   async #produce(): Promise<void> {
-    for (let id = 0; !this.#isStopped; ) {
+    for (let id = 0; !this.#isStopped;) {
       const seconds = performance.now() / 1000
       const scale = 1 + 0.3 * Math.sin(seconds / 5) + 0.1 * Math.sin(seconds / 1.3)
       const many = <T>(count: number, build: (id: number) => T) =>

@@ -1,7 +1,6 @@
 /** Findings, each with its evidence and advice. */
 import { signal } from '@preact/signals'
 import { Fragment } from 'preact'
-import { groupBy } from '../../../base/group-by.ts'
 import type { Finding, Findings, Severity } from '../../api/diagnosis.ts'
 import type { RequestOf } from '../../api/routes.ts'
 import { type Resource, useResource } from '../api/hooks.ts'
@@ -66,7 +65,7 @@ export function ClientAccessBadge({ node }: { node: number }) {
 export function rowsOf(list: readonly Finding[]): Finding[][] {
   const causes = list.flatMap(({ consequences, subject }) => (consequences ? [subject.node] : []))
   const own = list.filter(({ causeNode }) => causeNode === undefined || !causes.includes(causeNode))
-  return [...groupBy(own, problemOf).values()]
+  return [...Map.groupBy(own, problemOf).values()]
 }
 
 /** Every node that a failing client contacts reports it. */

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import { context, GroupWorld } from './testing/group-world.ts'
 
@@ -102,7 +102,7 @@ describe('partitions that are added to a topic', () => {
   it('follow a model through commits, deletions and failovers', async () => {
     const kinds = ['commit', 'commit', 'commit with retention', 'grow', 'delete', 'lead'] as const
     const step = fc.tuple(fc.constantFrom(...kinds), fc.nat(), fc.nat())
-    const property = fc.asyncProperty(fc.array(step, { minLength: 15 }), async (steps) => {
+    const property = fc.property(fc.array(step, { minLength: 15 }), async (steps) => {
       const w = await world()
       // A partition is 'added' until the group commits or deletes its offset.
       let model: (number | 'added')[] = [-1, -1]

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import { ConsumerWorld } from './testing/consumer-world.ts'
 import { context, type GroupWorld, subscription } from './testing/group-world.ts'
@@ -110,7 +110,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
       const step = fc.tuple(fc.constantFrom('append', 'grow', 'fetch', 'commit'), fc.nat())
       const firstEnds = fc.array(fc.constantFrom(0, 9), { maxLength: 3 })
       const steps = fc.array(step, { minLength: 8 })
-      const property = fc.asyncProperty(firstEnds, steps, async (first, steps) => {
+      const property = fc.property(firstEnds, steps, async (first, steps) => {
         const ends: number[] = [...first]
         const { w, commit, resize } = await start(protocol, ends)
         if (ends.length > 0) await fetch(w, [...ends.keys()])

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type CommittedOffset, Offsets, offsetTombstone } from './offsets.ts'
 
 describe('stored offsets', () => {
-  it('equal a plain map, and take no memory once they are deleted', () => {
+  it('equal a plain map, and take no memory once they are deleted', async () => {
     const committed = fc.record(
       {
         offset: fc.maxSafeInteger(),
@@ -48,6 +48,6 @@ describe('stored offsets', () => {
         [0, 0, false],
       )
     })
-    fc.assert(property)
+    await fc.assert(property)
   })
 })

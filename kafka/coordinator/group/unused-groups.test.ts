@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SimLogger } from '../../../base/sim/logger.ts'
 import { ConsumerWorld } from './testing/consumer-world.ts'
 
@@ -83,7 +83,7 @@ describe('unused groups', () => {
   it('take at most a tenth of the budget, beyond which the oldest are deleted', async () => {
     const use = fc.constantFrom(...Object.values(USES))
     const uses = fc.array(fc.tuple(use, fc.nat(11)), { minLength: 10, maxLength: 30 })
-    const property = fc.asyncProperty(uses, fc.nat(8), async (steps, keptCount) => {
+    const property = fc.property(uses, fc.nat(8), async (steps, keptCount) => {
       const logger = new SimLogger()
       const w = await world({ logger, offsetsRetentionCheckMs: DAY_MS })
       let byLastUse: string[] = []

@@ -101,7 +101,7 @@ function mergeBatches(
 ): StateBatch[] {
   const merged: StateBatch[] = []
   let offset = startOffset
-  for (let i = 0, j = 0; ; ) {
+  for (let i = 0, j = 0; ;) {
     while (i < stored.length && stored[i]!.lastOffset < offset) i++
     while (j < written.length && written[j]!.lastOffset < offset) j++
     const candidates = [stored[i], written[j]].filter((one) => one !== undefined)

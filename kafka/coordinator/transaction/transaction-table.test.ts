@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { retainedBytes } from '../../../base/testing/retained-bytes.ts'
 import { STATES, type Transaction } from './records.ts'
 import { isIdle, NO_PARTITIONS, TransactionTable } from './transaction-table.ts'
@@ -20,7 +20,7 @@ const COMMITTED: Transaction = {
 }
 
 describe('the table of transactional IDs', () => {
-  it('equals a plain map', () => {
+  it('equals a plain map', async () => {
     const int64 = fc.maxSafeInteger()
     const epoch = fc.integer({ min: -1, max: 32_767 })
     const fields = fc.record({
@@ -54,7 +54,7 @@ describe('the table of transactional IDs', () => {
       for (const id of model.keys()) table.set(id, null)
       assert.equal(table.sizeBytes, 0)
     })
-    fc.assert(property)
+    await fc.assert(property)
   })
 
   it('estimates the memory of idle IDs', async () => {

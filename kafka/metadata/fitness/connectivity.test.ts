@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { bestController, outsideMajority } from './connectivity.ts'
 
 const graphs = fc.integer({ min: 2, max: 8 }).chain((count) => {
@@ -13,7 +13,7 @@ const graphs = fc.integer({ min: 2, max: 8 }).chain((count) => {
 })
 
 describe('kafka/metadata/fitness/connectivity', () => {
-  it('chooses a connected majority that is as cheap as the best of all subsets', () => {
+  it('chooses a connected majority that is as cheap as the best of all subsets', async () => {
     const property = fc.property(graphs, ({ costs, voters, failures }) => {
       const running = [...costs.keys()]
       const costOf = (outside: readonly number[] | undefined) => {
@@ -32,7 +32,7 @@ describe('kafka/metadata/fitness/connectivity', () => {
       const chosen = outsideMajority({ running, voters, failures, criteria })
       assert.equal(costOf(chosen), Math.min(...all.filter((cost) => !Number.isNaN(cost))))
     })
-    fc.assert(property, { numRuns: 300 })
+    await fc.assert(property, { numRuns: 300 })
   })
 
   it('ends its search on a large graph with many independent failures', () => {

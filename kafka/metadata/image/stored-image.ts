@@ -13,7 +13,7 @@ export function imageOf(storage: RaftLog): MetadataImage {
   const { endOffset } = storage.state
   const builder = new ImageBuilder(EMPTY_IMAGE)
   for (const record of storage.loaded?.records ?? []) builder.replay(record)
-  for (let at = storage.snapshot?.endOffset ?? 0; at < endOffset; ) {
+  for (let at = storage.snapshot?.endOffset ?? 0; at < endOffset;) {
     for (const entry of storage.read(at, endOffset, READ_BYTES)) {
       assert(entry.baseOffset === at, 'entries must be contiguous')
       at = endOf(entry)

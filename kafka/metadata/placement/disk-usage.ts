@@ -2,7 +2,6 @@
  * Evens out the bytes on the available nodes by exchanging large replicas for small ones. The
  * numbers of replicas stay as even as they are, both overall and in each topic.
  */
-import { groupBy } from '../../../base/group-by.ts'
 import { countWhile } from '../../../base/sorted.ts'
 import type { Layout, PartitionLayout, TopicLayout } from './layout.ts'
 import type { Steps } from './spread.ts'
@@ -27,7 +26,7 @@ export function* evenOutBytes(layout: Layout, topics: readonly TopicLayout[]): S
   const smallestFirst = topics
     .flatMap(({ partitions }) => partitions)
     .sort((one, other) => one.sizeBytes - other.sizeBytes)
-  for (let hasMoved = true; hasMoved; ) {
+  for (let hasMoved = true; hasMoved;) {
     hasMoved = false
     const held = layout.nodes.map((): PartitionLayout[] => [])
     for (const one of smallestFirst) for (const node of one.replicas) held[node]!.push(one)
@@ -65,7 +64,7 @@ function* exchange(
     topic.replicas[source]! > topic.replicas[target]!
   const returnable = incoming.filter((one) => canMove(one, to, from))
   const spare = returnable.filter((one) => isSpare(one, to, from))
-  const byTopic = groupBy(returnable, ({ topic }) => topic)
+  const byTopic = Map.groupBy(returnable, ({ topic }) => topic)
   let hasMoved = false
   for (let at = outgoing.length - 1; at >= 0; at--) {
     if (at % 100 === 0) yield

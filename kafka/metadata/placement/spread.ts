@@ -61,7 +61,7 @@ export function* spread(layout: Layout, topics: readonly TopicLayout[], role: Ro
     ...role,
     canMove: (one, from, to) => keepsEven(one.topic, from, to) && role.canMove(one, from, to),
   }
-  for (let hasMoved = true; hasMoved; ) {
+  for (let hasMoved = true; hasMoved;) {
     yield* evenOut({ layout, role: acrossTopics, partitions: all, counts: totals })
     hasMoved = false
     // Only the replicas of a partition can lead it, so leaders often need a chain within a topic.

@@ -227,7 +227,7 @@ export class RaftLog implements RaftStorage {
       const { endOffset, membership } = snapshot
       memberships.push({ endOffset, membership })
     }
-    for (let offset = startOffset; offset < log.logEndOffset; ) {
+    for (let offset = startOffset; offset < log.logEndOffset;) {
       for (const entry of this.read(offset, log.logEndOffset, READ_BYTES)) {
         const { baseOffset, count, term, kind, data } = entry
         assert(
@@ -349,7 +349,7 @@ export class RaftLog implements RaftStorage {
     const buffer = Buffer.allocUnsafe(length)
     const bytes = log.reader.copy(plan, upTo, buffer, 0, length)
     const entries: Entry[] = []
-    for (let at = 0; at < bytes; ) {
+    for (let at = 0; at < bytes;) {
       const sizeBytes = batchSizeAt(buffer, at)
       entries.push(entryOf(buffer.subarray(at, at + sizeBytes)))
       at += sizeBytes

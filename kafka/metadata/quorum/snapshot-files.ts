@@ -41,7 +41,7 @@ export function readCheckpoint(path: string, bytes: Buffer): LoadedCheckpoint {
   let membership: Membership | undefined
   let isBegun = false
   let isEnded = false
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const sizeBytes = verifyBatch(bytes, at, bytes.length)
     if (sizeBytes === 0) throw new CorruptionError(path, 'the snapshot is truncated')
     const { isControl } = readBatchHeader(bytes, at)
@@ -68,7 +68,7 @@ export function readCheckpoint(path: string, bytes: Buffer): LoadedCheckpoint {
 /** Checks the CRCs of a snapshot and that it ends with its footer, without decoding the records. */
 export function isIntactCheckpoint(bytes: Buffer): boolean {
   try {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const end = at + verifyBatch(bytes, at, bytes.length)
       if (end === at) return false
       if (end === bytes.length && readBatchHeader(bytes, at).isControl) {

@@ -58,7 +58,7 @@ export class Rebalancer {
     const steps = planCluster(context, request)
     this.#planCount++
     try {
-      for (const slices = new Slices(clock); ; ) {
+      for (const slices = new Slices(clock); ;) {
         const step = steps.next()
         if (step.done === true) return step.value
         if (slices.isOver()) await slices.rest()

@@ -1,5 +1,4 @@
 /** Controller logic for CreateAcls and DeleteAcls, and the DescribeAcls response. */
-import { groupBy } from '../../../base/group-by.ts'
 import type { Random } from '../../../base/random.ts'
 import {
   type Acl,
@@ -151,7 +150,7 @@ const deletionOf = ([, acl]: Entry) => ({ errorCode: NONE, errorMessage: null, .
 function indexAcls(image: MetadataImage): (filter: AclFilter) => readonly Entry[] {
   const all: Entry[] = [...image.acls.entries()]
   const indexBy = (field: 'principal' | 'resourceName') => {
-    const index = groupBy(all, ([, acl]) => acl[field])
+    const index = Map.groupBy(all, ([, acl]) => acl[field])
     return index
   }
   const byPrincipal = indexBy('principal')

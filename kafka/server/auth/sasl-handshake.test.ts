@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Exchange } from '../../../base/security/mechanisms.ts'
 import { credentialOf, type ScramCredential, saltPassword } from '../../../base/security/scram.ts'
 import { ScramClient } from '../../../base/security/scram-client.ts'
@@ -405,7 +405,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
     // Three changed bytes cannot turn the correlation ID of another frame into this one.
     const correlationId = 0x63636363
     const users = frame(describeUsers, 0, correlationId, { users: null })
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.nat(2), { maxLength: 8 }),
         fc.array(fc.tuple(fc.nat(400), fc.nat(255)), { maxLength: 3 }),

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { FETCH_SESSION_ID_NOT_FOUND, NONE } from '../../../base/wire/errors.ts'
 import { fetch as api } from '../../api/01-fetch.ts'
 import type { Api } from '../../api/define.ts'
@@ -348,7 +348,7 @@ describe('kafka/server/fetch/fetch-session', () => {
       index: fc.nat(2),
     })
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 60 }), async (steps) => {
+      fc.property(fc.array(step, { maxLength: 60 }), async (steps) => {
         await prepare()
         const known = new Map<string, { want: Want; highWatermark: number }>()
         let epoch = 0

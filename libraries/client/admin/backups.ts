@@ -56,7 +56,7 @@ async function runJob<T>(
   fields: Parameters<typeof start>[1],
   { onProgress }: BackupJobOptions,
 ): Promise<T> {
-  for (let jobId = await start<string>(requests, fields); ; ) {
+  for (let jobId = await start<string>(requests, fields); ;) {
     const status = await describe<JobStatus<T> | null>(requests, jobId)
     if (status?.result !== undefined) return status.result
     if (status === null) jobId = await start<string>(requests, fields)

@@ -4,7 +4,6 @@
  * lost. It holds back the last stable offset forever.
  */
 
-import { groupBy } from '../../../base/group-by.ts'
 import { partitionOf } from '../../../base/wire/coordinator-partition.ts'
 import {
   LEADER_NOT_AVAILABLE,
@@ -107,7 +106,7 @@ export async function findHanging(
   const orphans = await findOrphans<OpenTransaction>({
     async open(among) {
       const places = among === undefined ? leaders : leaders.filter((one) => isAmong(among, one))
-      const byLeader = groupBy(places, ({ leaderId }) => leaderId)
+      const byLeader = Map.groupBy(places, ({ leaderId }) => leaderId)
       const lists = [...byLeader].map(([nodeId, led]) =>
         openAt(requests, nodeId, led, onUnchecked).catch((error) => {
           if (!requests.isTemporary(error)) throw error

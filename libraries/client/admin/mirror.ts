@@ -1,5 +1,4 @@
 /** The requests for a mirror, and those with which it reads and writes the other cluster. */
-import { groupBy } from '../../../base/group-by.ts'
 import {
   LEADER_NOT_AVAILABLE,
   REQUEST_TIMED_OUT,
@@ -72,7 +71,7 @@ export function lookUpTopics(
       })
     })
     const askLeader = async ([nodeId, led]: [number, typeof places]) => {
-      const bodies = [...groupBy(led, ({ topic }) => topic)].map(([topic, row]) =>
+      const bodies = [...Map.groupBy(led, ({ topic }) => topic)].map(([topic, row]) =>
         listOffsetsBody({ ...lookup, topic, partitions: row.map((one) => one.partitionIndex) }),
       )
       const body = { ...bodies[0]!, topics: bodies.flatMap(({ topics }) => topics) }
@@ -85,7 +84,7 @@ export function lookUpTopics(
         }
       }
     }
-    await Promise.all([...groupBy(places, ({ leaderId }) => leaderId)].map(askLeader))
+    await Promise.all([...Map.groupBy(places, ({ leaderId }) => leaderId)].map(askLeader))
     return found
   })
 }

@@ -4,10 +4,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Clock } from '../../../base/clock.ts'
 import type { HandlerContext } from '../types.ts'
 
-/**
- * Every attempt is tracked, because its handler may be the first to start a transaction. Before
- * Node.js 24, this slows down every promise of the process once a handler has run.
- */
+/** Every attempt is tracked, because its handler may be the first to start a transaction. */
 const storage = new AsyncLocalStorage<Attempt>()
 
 /** Returns the attempt whose handler has caused this call, unless that handler has ended. */

@@ -218,7 +218,7 @@ export class Claim {
     const chunk = this.#unread[0]
     if (chunk === undefined) return false
     chunk.ahead ??= new BatchReader(chunk.batches)
-    for (let others = 0; others < RECURRENCE_RECORDS && chunk.ahead.next(); ) {
+    for (let others = 0; others < RECURRENCE_RECORDS && chunk.ahead.next();) {
       const { offset, bytes, keyStart, keyLength } = chunk.ahead
       if (offset < this.#readTo) continue
       if (bytes.toString('latin1', keyStart, keyStart + keyLength) !== key) others++

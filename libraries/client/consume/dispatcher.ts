@@ -287,7 +287,7 @@ export class Dispatcher {
     if (claim.running > 0) return undefined
     const topic = this.#options.topics.get(claim.topic)!
     let job: Job | undefined
-    for (let sizeBytes = 0; (job?.items.length ?? 0) < countMax && sizeBytes < BATCH_BYTES_MAX; ) {
+    for (let sizeBytes = 0; (job?.items.length ?? 0) < countMax && sizeBytes < BATCH_BYTES_MAX;) {
       const reader = claim.next()
       if (reader === undefined) break
       sizeBytes += reader.sizeBytes

@@ -56,7 +56,7 @@ function takeFromOne(claims: readonly Claim[], turn: number, limit: number) {
     if (reader === undefined) continue
     const ticket = claim.ticket(reader.offset)
     const records: ConsumedRecord[] = []
-    for (let sizeBytes = 0; reader !== undefined; ) {
+    for (let sizeBytes = 0; reader !== undefined;) {
       records.push(reader.record())
       sizeBytes += reader.sizeBytes
       reader = records.length < limit && sizeBytes < BATCH_BYTES_MAX ? claim.next() : undefined

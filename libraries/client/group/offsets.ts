@@ -1,6 +1,5 @@
 /** Commits and fetches a consumer group's offsets. Both group protocols use the same requests. */
 
-import { groupBy } from '../../../base/group-by.ts'
 import { COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR } from '../../../base/wire/errors.ts'
 import { COMMIT_BY_NAME, offsetCommit } from '../../../base/wire/messages/08-offset-commit.ts'
 import type { Assigned } from '../assignor.ts'
@@ -101,5 +100,5 @@ export function isCoordinatorElsewhere(error: number): boolean {
 }
 
 export function byTopic<T extends { readonly topic: string }>(rows: readonly T[]): [string, T[]][] {
-  return [...groupBy(rows, ({ topic }) => topic)]
+  return [...Map.groupBy(rows, ({ topic }) => topic)]
 }

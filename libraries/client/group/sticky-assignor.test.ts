@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Assigned } from '../assignor.ts'
 import { COOPERATIVE_STICKY } from './sticky-assignor.ts'
 
@@ -36,7 +36,7 @@ describe('libraries/client/group/sticky-assignor', () => {
   const counts = fc.array(fc.integer({ min: 1, max: 12 }), { minLength: 3, maxLength: 3 })
   const ids = fc.subarray(['1', '2', '3', '4', '5', '6'], { minLength: 1 })
 
-  it('balances equal subscriptions in two rounds, and moves no more than it must', () => {
+  it('balances equal subscriptions in two rounds, and moves no more than it must', async () => {
     const property = fc.property(counts, fc.array(ids, { maxLength: 6 }), (sizes, generations) => {
       const partitions = new Map(topics.map((topic, at) => [topic, sizes[at]!]))
       const total = sizes.reduce((a, b) => a + b)
@@ -54,10 +54,10 @@ describe('libraries/client/group/sticky-assignor', () => {
         owned = next
       }
     })
-    fc.assert(property, { numRuns: 200 })
+    await fc.assert(property, { numRuns: 200 })
   })
 
-  it('settles with every partition owned when subscriptions differ', () => {
+  it('settles with every partition owned when subscriptions differ', async () => {
     const subscriptions = fc.array(fc.subarray(topics, { minLength: 1 }), {
       minLength: 1,
       maxLength: 6,
@@ -79,6 +79,6 @@ describe('libraries/client/group/sticky-assignor', () => {
         }
       },
     )
-    fc.assert(property, { numRuns: 200 })
+    await fc.assert(property, { numRuns: 200 })
   })
 })

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { offsetSpecOf } from './values.ts'
 
 describe('libraries/client/options/values', () => {
-  it('takes an offset in each form that a database driver returns', () => {
-    fc.assert(
+  it('takes an offset in each form that a database driver returns', async () => {
+    await fc.assert(
       fc.property(fc.maxSafeNat(), (offset) => {
         for (const form of [offset, BigInt(offset), `${offset}`]) {
           assert.deepEqual(offsetSpecOf('to', form), { offset })

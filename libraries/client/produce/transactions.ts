@@ -50,7 +50,6 @@ interface Enclosing {
  * because each storage leaves a property on long-lived async resources.
  */
 const enclosing = new AsyncLocalStorage<readonly Enclosing[]>()
-let runningCount = 0
 
 /** Whether the caller runs inside a transaction that has sent records to a topic. */
 export function isInTransactionOn(topic: string): boolean {
@@ -147,7 +146,6 @@ export class Transactions {
     let committed: Promise<void> | undefined
     const outer = (enclosing.getStore() ?? []).filter((one) => one.calls?.isOver === false)
     const entry: Enclosing = { owner: this, calls }
-    runningCount++
     try {
       const working = enclosing.run([entry, ...outer], work, transaction)
       const result = await Promise.race([working, calls.interrupted])
@@ -172,8 +170,6 @@ export class Transactions {
     } finally {
       timer.cancel()
       entry.owner = entry.calls = undefined
-      // Before Node.js 24, each enabled storage slows down every promise of the process.
-      if (--runningCount === 0) enclosing.disable()
     }
   }
 

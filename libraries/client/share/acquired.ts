@@ -55,7 +55,7 @@ function decodeOverlapping(bytes: Buffer, ranges: readonly AcquiredRange[]) {
   const records: LogRecord[] = []
   let endOffset = 0
   let range = 0
-  for (let start = 0; start + RECORDS_AT <= bytes.length; ) {
+  for (let start = 0; start + RECORDS_AT <= bytes.length;) {
     const end = start + Math.max(RECORDS_AT, batchSizeAt(bytes, start))
     if (end > bytes.length) break
     endOffset = lastOffsetAt(bytes, start) + 1

@@ -4,7 +4,6 @@
  * records, whereas Odradek keeps the locks for a renewal, also on the partition's next leader.
  */
 
-import { groupBy } from '../../../base/group-by.ts'
 import {
   COORDINATOR_LOAD_IN_PROGRESS,
   COORDINATOR_NOT_AVAILABLE,
@@ -425,6 +424,6 @@ function acknowledged({ partition, sent }: Partition) {
 }
 
 function byTopic<T>(partitions: readonly Partition[], entryOf: (partition: Partition) => T) {
-  const topics = groupBy(partitions, ({ topicId }) => topicId)
+  const topics = Map.groupBy(partitions, ({ topicId }) => topicId)
   return [...topics].map(([topicId, own]) => ({ topicId, partitions: own.map(entryOf) }))
 }

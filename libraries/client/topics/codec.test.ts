@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as v from 'valibot'
 import { decodeAt, decodeText, encodeText, json, keptValueOf, storedCodecOf } from './codec.ts'
 import { topic } from './topic.ts'
@@ -47,23 +47,26 @@ describe('libraries/client/topics/codec', () => {
   const double = fc.double().filter((one) => !Object.is(one, -0))
   const CODECS = [json<unknown>(), json(v.unknown())]
 
-  function checkRoundTrips(codecs: typeof CODECS, values: fc.Arbitrary<unknown>): void {
+  async function checkRoundTrips(codecs: typeof CODECS, values: fc.Arbitrary<unknown>) {
     const property = fc.property(values, fc.constantFrom(...codecs), (value, codec) => {
       const bytes = Buffer.from(codec.encode(value))
       assert.deepEqual(codec.decode(bytes), value)
       assert.deepEqual(decodeAt(codec, bytes, 0, bytes.length), value)
       assert.deepEqual(decodeText(codec, encodeText(codec, value)), value)
     })
-    fc.assert(property, { numRuns: 300 })
+    await fc.assert(property, { numRuns: 300 })
   }
 
-  it('returns the numbers and the large bigints that a program has written', () => {
-    checkRoundTrips(CODECS, treeOf(double.filter(Number.isFinite)))
+  it('returns the numbers and the large bigints that a program has written', async () => {
+    await checkRoundTrips(CODECS, treeOf(double.filter(Number.isFinite)))
   })
 
-  it('returns every number and bigint from a store', () => {
+  it('returns every number and bigint from a store', async () => {
     const kept = CODECS.map((value) => keptValueOf({ name: 't', value }))
-    checkRoundTrips([...kept, ...CODECS.map(storedCodecOf)], treeOf(double, fc.bigInt(-9n, 9n)))
+    await checkRoundTrips(
+      [...kept, ...CODECS.map(storedCodecOf)],
+      treeOf(double, fc.bigInt(-9n, 9n)),
+    )
   })
 
   it('reads a 64-bit integer at any position, and writes the same digits', () => {

@@ -63,7 +63,7 @@ export async function whenReady<T>(
   isWanted: () => boolean,
   report: (reason: string) => void,
 ): Promise<{ readonly value: T } | undefined> {
-  for (let isReported = false; isWanted(); ) {
+  for (let isReported = false; isWanted();) {
     try {
       return { value: decode() }
     } catch (error) {

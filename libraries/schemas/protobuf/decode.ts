@@ -40,7 +40,7 @@ export function wireFieldsOf(bytes: Buffer): WireField[] {
   const fields: WireField[] = []
   /** The tag of the group that is being skipped, and the start of its contents. */
   let group: { number: number; start: number } | undefined
-  for (let depth = 0; input.leftBytes > 0 || depth > 0; ) {
+  for (let depth = 0; input.leftBytes > 0 || depth > 0;) {
     const before = bytes.length - input.leftBytes
     const tag = Number(input.varint())
     const [number, wireType] = [Math.floor(tag / 8), tag % 8]

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ByteWriter } from '../bytes.ts'
 import { parseSchema } from '../formats.ts'
 import { MAP_ENTRIES } from '../schema.ts'
@@ -18,7 +18,7 @@ const storedForms = (text: string) =>
   [text, parse(text).print(false), parse(text).print(true), parse(text).serialize()].map(parse)
 
 describe('libraries/schemas/protobuf/message-indexes', () => {
-  it('reads the message that the writer meant, or reports that two are possible', () => {
+  it('reads the message that the writer meant, or reports that two are possible', async () => {
     const check = fc.property(nestedMessages, ({ text, messages }) => {
       for (const schema of storedForms(text)) {
         for (const message of messages) {
@@ -36,10 +36,10 @@ describe('libraries/schemas/protobuf/message-indexes', () => {
         }
       }
     })
-    fc.assert(check, { numRuns: 100 })
+    await fc.assert(check, { numRuns: 100 })
   })
 
-  it('writes either numbering, and by default nothing that is ambiguous', () => {
+  it('writes either numbering, and by default nothing that is ambiguous', async () => {
     const check = fc.property(nestedMessages, ({ text, messages }) => {
       const schema = parse(text)
       for (const message of messages) {
@@ -58,7 +58,7 @@ describe('libraries/schemas/protobuf/message-indexes', () => {
         } else assert.deepEqual(write({}), payloadOf(message.skipped))
       }
     })
-    fc.assert(check, { numRuns: 100 })
+    await fc.assert(check, { numRuns: 100 })
   })
 
   it("does not take Python's first nested message for the second, in either map syntax", () => {

@@ -1,5 +1,4 @@
 /** Converts between the options in a `.proto` file and the option messages of a descriptor. */
-import { groupBy } from '../../../base/group-by.ts'
 import { ByteWriter, shortestFloat } from '../bytes.ts'
 import { InvalidValueError } from '../schema.ts'
 import { DEPTH_MAX, fieldOf, scalarOf, valuesIn, wireFieldsOf, wireTypeOf } from './decode.ts'
@@ -113,7 +112,7 @@ export function decodeOptions(
   const decode = (message: Message, contents: Buffer, depth: number): Option[] => {
     if (depth > DEPTH_MAX) throw new Error(`an option has more than ${DEPTH_MAX} levels`)
     const sorted = wireFieldsOf(contents).sort((a, b) => a.number - b.number)
-    const byNumber = groupBy(sorted, ({ number }) => number)
+    const byNumber = Map.groupBy(sorted, ({ number }) => number)
     return [...byNumber].flatMap(([number, wires]) => {
       const own = fieldOf(message, number)
       const extension = own

@@ -1,5 +1,4 @@
 /** Prints a `.proto` file in one layout, without its comments. */
-import { groupBy } from '../../../base/group-by.ts'
 import { lookUp, type Symbols } from './link.ts'
 import { normalOptions, normalToken, type OptionsOf } from './options.ts'
 import {
@@ -31,7 +30,7 @@ export const printProto = (file: ProtoFile, symbols?: Symbols): string =>
 
 /** Puts the fields of each oneof together. Any other field is its own key. */
 function byOneof(fields: readonly Field[]): Map<string | Field, Field[]> {
-  return groupBy(fields, (field) => field.oneof ?? field)
+  return Map.groupBy(fields, (field) => field.oneof ?? field)
 }
 
 /** Whether this order of the maps and groups leaves the index of every nested message as it is. */

@@ -1,5 +1,5 @@
 /** Generates chains of versions of a schema, each with values that it can write. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 export interface Version {
   readonly text: string

@@ -1,6 +1,6 @@
 /** Generates Protobuf files in which map fields and nested messages come in any order. */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SEED } from '../../../base/testing/test-run.ts'
 
 /** A number stands for a map field, and decides its field number. A list is a nested message. */
@@ -43,7 +43,7 @@ function fileOf(outermost: readonly Member[]) {
 export const nestedMessages = fc.array(members(2), { minLength: 1, maxLength: 2 }).map(fileOf)
 
 /** Returns the same small files on every call. The first has a position that means two messages. */
-export function smallSamples(count: number) {
+export async function smallSamples(count: number) {
   const small = nestedMessages.filter(({ messages }) => messages.length < 10)
-  return [fileOf([[1, [], []]]), ...fc.sample(small, { seed: SEED, numRuns: count - 1 })]
+  return [fileOf([[1, [], []]]), ...(await fc.sample(small, { seed: SEED, numRuns: count - 1 }))]
 }

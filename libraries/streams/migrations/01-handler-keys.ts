@@ -3,7 +3,6 @@
  * Releases up to 0.2.0 stored a key as its producer had written it, and those up to 0.7.0 went on
  * doing so in a store that had such keys.
  */
-import { groupBy } from '../../../base/group-by.ts'
 import type { Store } from '../stores/store.ts'
 import { sourceOf } from '../stores/store-form.ts'
 import { rejectDuplicate } from '../task-stores.ts'
@@ -17,7 +16,7 @@ export const handlerKeys: Step = {
     const { app, position } = migration
     const { partition } = position
     const withEqualKeys: string[] = []
-    for (const [name, own] of groupBy(stores, ({ handler }) => handler!)) {
+    for (const [name, own] of Map.groupBy(stores, ({ handler }) => handler!)) {
       const key = await moveKeys(migration, own)
       if (key === undefined) continue
       withEqualKeys.push(name)

@@ -98,7 +98,7 @@ export class TopicChangelog implements Changelog {
     const consumer = stateFetcher(this.#cluster, WAIT_MS)
     await consumer.assign([{ topic: this.name, partition: this.#partition, offset: from }])
     let count = 0
-    for (let offset = from; offset < to; ) {
+    for (let offset = from; offset < to;) {
       const changes = new Map<string, StoredValue | null>()
       for (const record of await consumer.poll()) {
         if (record.offset >= to) continue

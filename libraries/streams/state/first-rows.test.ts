@@ -13,7 +13,7 @@ describe('libraries/streams/state/first-rows', () => {
         return [`k${random.between(0, 30)}`, isDeleted ? null : { value: `${at}`, timestampMs: 0 }]
       })
       async function* read(from: number, to: number) {
-        for (let at = from; at < to; ) {
+        for (let at = from; at < to;) {
           const offset = Math.min(to, at + random.between(1, 20))
           yield { changes: new Map(log.slice(at, offset)), offset }
           at = offset

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SortedKeys } from './sorted-keys.ts'
 
 describe('SortedKeys', () => {
-  it('behaves like a sorted array while it grows to many pages and shrinks again', () => {
+  it('behaves like a sorted array while it grows to many pages and shrinks again', async () => {
     const unit = fc.constantFrom('\0', 'a', 'b', '\x80', '\xff')
-    const keys = fc.sample(fc.string({ unit, maxLength: 7 }), { numRuns: 4000 })
+    const keys = await fc.sample(fc.string({ unit, maxLength: 7 }), { numRuns: 4000 })
     keys.push('b'.repeat(100_000))
     let set = new SortedKeys()
     const model = new Set<string>()

@@ -4,7 +4,6 @@
  * unless the program declares with 'any' that this is deliberate.
  */
 import { UserError } from '../../../base/errors.ts'
-import { groupBy } from '../../../base/group-by.ts'
 import { crc32 } from '../../client/partitioner.ts'
 import { type Codec, encodeText } from '../../client/topics/codec.ts'
 import type { Node, Part, Source } from '../graph/graph.ts'
@@ -38,7 +37,7 @@ export function keyChecksOf(part: Part, deps: Omit<KeyCheckDeps, 'orders' | 'use
   const meeting = meetingRepartitioned(part)
   const inputs = new Set(part.nodes.flatMap((one) => one.inputs.map(({ node }) => node)))
   const orders = new Map<number, number>()
-  const sources = groupBy(statefulSourcesOf(part), ({ source }) => source!.topic.name)
+  const sources = Map.groupBy(statefulSourcesOf(part), ({ source }) => source!.topic.name)
   return Array.from(sources.values(), (nodes) => {
     const own = nodes.map(({ source }) => source!.partitioner).find(Boolean)
     const use = {

@@ -70,7 +70,7 @@ export class Waiting extends PendingStore {
 
   add(stamp: Stamp, entry: Entry): void {
     // Repartitioned records that have no stamp header can have equal stamps.
-    for (let at = stamp; !this.put(stampText(at), entry); ) at = after(at)
+    for (let at = stamp; !this.put(stampText(at), entry);) at = after(at)
   }
 
   /** Returns the records in the order in which they will be delivered. */
@@ -137,7 +137,7 @@ export class History extends PendingStore {
   /** Forgets the changes that the readers have passed. */
   trim(boundOf: (seenMs: WallMs) => Stamp): void {
     let known: { readonly seenMs: WallMs; readonly bound: Stamp } | undefined
-    for (let first = this.#byTime.keys.first(); first !== undefined; ) {
+    for (let first = this.#byTime.keys.first(); first !== undefined;) {
       const storeKey = first.slice(TIME_BYTES)
       const { seenMs } = this.read(storeKey)
       if (known?.seenMs !== seenMs) known = { seenMs, bound: boundOf(seenMs) }

@@ -225,7 +225,7 @@ export class Queries {
     first?: CommittedStore,
   ): AsyncGenerator<Entry> {
     let rows = first ?? (await this.#current(view, partition))
-    for (let { from = '' } = range; ; ) {
+    for (let { from = '' } = range; ;) {
       try {
         for await (const entry of read(rows, { ...range, from })) {
           from = `${entry[0]}\0`
@@ -319,7 +319,7 @@ function elsewhere(text: string): UserError {
 
 /** Yields one key's windows. Only those with irregular bounds need a scan over all keys. */
 async function* windowsOf(store: Store, rows: CommittedStore, text: string, range: KeyRange) {
-  for (let next = range.from ?? ''; ; ) {
+  for (let next = range.from ?? ''; ;) {
     let startMs: number | undefined
     for await (const entry of rows.entries({ ...range, from: next })) {
       if (store.kind === 'window') {

@@ -5,7 +5,6 @@
 
 import type { Timer } from '../../../base/clock.ts'
 import { messageOf } from '../../../base/errors.ts'
-import { groupBy } from '../../../base/group-by.ts'
 import { BatchReader, type FetchedBatches } from '../../client/fetched-batches.ts'
 import { Activity } from '../../client/keep-alive/activity.ts'
 import type { NotReadyError } from '../../client/topics/codec.ts'
@@ -351,7 +350,7 @@ export class Tasks {
 
   /** Appends the watermarks, which must follow the records that they cover. */
   #withWatermarks(outputs: Output[], made: readonly TopicReport[]): Output[] {
-    const reports = groupBy(made, ({ topic }) => topic)
+    const reports = Map.groupBy(made, ({ topic }) => topic)
     const { clock, topics } = this.#deps
     for (const [topic, own] of reports) {
       const tasks = own.map(({ report }) => report)

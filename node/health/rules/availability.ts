@@ -1,6 +1,5 @@
 /** The problems that the metadata shows: nodes that are down, and the partitions they affect. */
 
-import { groupBy } from '../../../base/group-by.ts'
 import { counted } from '../../../base/units.ts'
 import { demotedNodes } from '../../../kafka/metadata/image/demoted-nodes.ts'
 import type { PartitionImage } from '../../../kafka/metadata/image/image.ts'
@@ -36,7 +35,7 @@ export function availabilityFindings(
     .map(({ id, isFenced }) => nodeDown(id, isFenced, facts))
   const failed = findings.map(({ subject }) => subject.node!).sort((a, b) => a - b)
   const shown = (all: readonly TopicPartitionState[]) => all.filter(({ topic }) => isVisible(topic))
-  const offline = groupBy(shown(counts.offline), ({ state }) => failedReplicaOf(state, failed))
+  const offline = Map.groupBy(shown(counts.offline), ({ state }) => failedReplicaOf(state, failed))
   for (const [causeNode, same] of offline) {
     const finding = partitionsOf(same, 'offline')
     const topics = [...new Set(same.map(({ topic }) => topic))].sort()
@@ -52,7 +51,7 @@ export function availabilityFindings(
   const demoted = [...demotedNodes(image).keys()].map((id) => `node ${id}`).join(' and ')
   const causeOf = ({ state }: TopicPartitionState) =>
     failed.find((id) => state.replicas.includes(id) && !state.isr.includes(id))
-  for (const [causeNode, same] of groupBy(shown(counts.underReplicated), causeOf)) {
+  for (const [causeNode, same] of Map.groupBy(shown(counts.underReplicated), causeOf)) {
     findings.push({
       ...partitionsOf(same, 'under-replicated'),
       causeNode,

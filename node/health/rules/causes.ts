@@ -1,6 +1,5 @@
 /** Puts failed links first, and each failed node before the findings that its failure explains. */
 
-import { groupBy } from '../../../base/group-by.ts'
 import type { MetadataImage } from '../../../kafka/metadata/image/image.ts'
 import type { Finding } from '../findings/finding.ts'
 import { LISTED_PER_KIND_MAX } from '../findings/finding.ts'
@@ -21,12 +20,12 @@ export function groupedByCause(findings: readonly Finding[], facts: CauseFacts):
   const others = findings
     .filter((one) => !isFailedNode(one))
     .map((one) => ({ ...one, causeNode: one.causeNode ?? causeOf(one, failed, facts) }))
-  const effects = groupBy(others, ({ causeNode }) => causeNode)
+  const effects = Map.groupBy(others, ({ causeNode }) => causeNode)
   const isCut = (kind: string) =>
     findings.filter((one) => one.kind === kind).length >= LISTED_PER_KIND_MAX
   const explained = causes.flatMap((cause) => {
     const own = effects.get(cause.subject.node) ?? []
-    const consequences = [...groupBy(own, ({ kind }) => kind)].map(([kind, same]) => {
+    const consequences = [...Map.groupBy(own, ({ kind }) => kind)].map(([kind, same]) => {
       return { kind, severity: same[0]!.severity, summary: summaryOf(same, isCut(kind)) }
     })
     const severity = own.some((one) => one.severity === 'critical') ? 'critical' : cause.severity

@@ -3,7 +3,6 @@
  * node reports these warnings, because they describe the whole cluster.
  */
 
-import { groupBy } from '../../../base/group-by.ts'
 import { commandOf } from '../../../base/shell-command.ts'
 import { isInternalTopic } from '../../../base/wire/topic-names.ts'
 import type { MetadataImage } from '../../../kafka/metadata/image/image.ts'
@@ -69,7 +68,7 @@ function crowdedVoterWarnings(nodes: readonly PlacementNode[], voters: number[])
   const hasRacks = nodes.some(({ rack }) => rack !== nodes[0]!.rack)
   const placeOf = ({ rack, host }: PlacementNode) => (hasRacks ? `rack ${rack}` : `host ${host}`)
   const voting = nodes.filter(({ id }) => voters.includes(id))
-  return [...groupBy(voting, placeOf)]
+  return [...Map.groupBy(voting, placeOf)]
     .filter(([, members]) => 2 * members.length >= voters.length)
     .slice(0, 1)
     .map(([place, members]) => ({

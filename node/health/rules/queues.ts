@@ -1,6 +1,5 @@
 /** The rules for jobs that fail, that a full queue rejects, or that retention deletes. */
 
-import { groupBy } from '../../../base/group-by.ts'
 import { counted, nameText } from '../../../base/units.ts'
 import { ofKind } from '../findings/catalogue.ts'
 import type { Finding } from '../findings/finding.ts'
@@ -14,7 +13,7 @@ const START_WORKERS = 'Start the workers of the group that `odradek queue list` 
 
 export function* queueFindings(node: number, facts: QueueFacts): Generator<Guarded<Finding>> {
   for (const { group, topic } of facts.blocked) yield deadLettersBlocked(group, topic)
-  for (const [topic, holds] of groupBy(facts.holds, ({ topic }) => topic)) {
+  for (const [topic, holds] of Map.groupBy(facts.holds, ({ topic }) => topic)) {
     if (holds.some(({ share }) => share > 1)) yield queueFull(topic)
     else if (holds.some(({ share }) => share > 1 / 2)) yield holdFilling(topic)
   }

@@ -5,7 +5,6 @@
 
 import type { Clock } from '../../../base/clock.ts'
 import { unlessLate } from '../../../base/clock.ts'
-import { groupBy } from '../../../base/group-by.ts'
 import { Slices } from '../../../base/slices.ts'
 import { VERIFY_PREFIX } from '../../../base/wire/topic-names.ts'
 import type { GroupSnapshot } from '../../../kafka/coordinator/group/group-reads.ts'
@@ -146,13 +145,13 @@ export class GroupLags {
 
   #store(group: GroupSnapshot, rows: readonly [topic: string, Measurement][]): void {
     const before = this.#groups.get(group.groupId)
-    const topics = [...groupBy(rows, ([topic]) => topic)].map(([topic, some]) => {
+    const topics = [...Map.groupBy(rows, ([topic]) => topic)].map(([topic, some]) => {
       let known: Map<number, Measurement[]> | undefined
       const measurements = some.map(([, measurement]): Measurement => {
         const [partition, offset, records] = measurement
         if (records >= 0) return measurement
         // An offline partition keeps its last lag, less what the group has committed since.
-        known ??= groupBy(
+        known ??= Map.groupBy(
           [...(before?.find((one) => one.topic === topic)?.partitions() ?? [])],
           ([index]) => index,
         )

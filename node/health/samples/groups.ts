@@ -1,7 +1,6 @@
 /** Samples the groups that this node coordinates. A group's history restarts when it moves. */
 
 import type { Clock } from '../../../base/clock.ts'
-import { groupBy } from '../../../base/group-by.ts'
 import { Slices } from '../../../base/slices.ts'
 import { NONE } from '../../../base/wire/errors.ts'
 import { isReplayGroup } from '../../../base/wire/queue/replay-groups.ts'
@@ -162,7 +161,7 @@ class GroupHistory {
     // All workers of a queue share its partitions.
     const busy = new Set<Owner | string | undefined>()
     const wanted = offsets.filter(({ topic }) => !this.droppedTopics.has(topic))
-    const topics = [...groupBy(wanted, ({ topic }) => topic)].map(([topic, some]) => {
+    const topics = [...Map.groupBy(wanted, ({ topic }) => topic)].map(([topic, some]) => {
       const allowance = allowanceOf(topic)
       const { limitMs, isPaused } = allowance
       const partitions = some.flatMap((one) => {
@@ -437,7 +436,7 @@ export class GroupSamples {
   /** Counts the records of the assigned partitions in which a group has no committed offset. */
   *uncommitted(): Generator<{ group: string; topic: string; records: number }> {
     for (const [group, { uncommitted }] of this.#histories) {
-      for (const [topic, some] of groupBy(uncommitted, (one) => one.topic)) {
+      for (const [topic, some] of Map.groupBy(uncommitted, (one) => one.topic)) {
         const counts = some.map((one) => one.lag + Math.max(0, one.offset - one.startOffset))
         yield { group, topic, records: counts.reduce((sum, count) => sum + count) }
       }
@@ -472,7 +471,7 @@ export class GroupSamples {
 
   #nextGroups(): GroupSnapshot[] {
     const groups: GroupSnapshot[] = []
-    for (let budget = OFFSETS_PER_BATCH; budget > 0 && this.#due.length > 0; ) {
+    for (let budget = OFFSETS_PER_BATCH; budget > 0 && this.#due.length > 0;) {
       const group = this.#node.groups.monitoredSnapshot(this.#due.pop()!)
       if (group === undefined || recordsReplays(group, this.#node)) continue
       // `odradek cluster verify` reports on its own groups.

@@ -46,7 +46,7 @@ import {
   writeInt32,
   writeInt64,
 } from '../../../base/wire/batch/batch-layout.ts'
-import { CODECS, type Codec, canCompress, compress } from '../../../base/wire/batch/compression.ts'
+import { CODECS, compress } from '../../../base/wire/batch/compression.ts'
 import { emptyBatch } from '../../../base/wire/batch/empty-batch.ts'
 import { RecordCursor } from '../../../base/wire/batch/record-cursor.ts'
 import { DECODED_BYTES_MAX, recordBytes } from '../../../base/wire/batch/records.ts'
@@ -414,18 +414,16 @@ function frame(
   records: Buffer,
   fields: { count: number; maxTimestamp: number; deleteHorizonMs: number | undefined },
 ): Buffer {
-  const sent = CODECS[attributesAt(source, position) & CODEC_MASK]!
-  // If this Node version cannot compress zstd, use LZ4 so that the batch does not grow.
-  const codec: Codec = canCompress(sent) ? sent : 'lz4'
+  const codec = CODECS[attributesAt(source, position) & CODEC_MASK]!
   const body = compress(codec, records)
   const batch = Buffer.allocUnsafe(RECORDS_AT + body.length)
   source.copy(batch, 0, position, position + RECORDS_AT)
   body.copy(batch, RECORDS_AT)
   const horizonBit = fields.deleteHorizonMs === undefined ? 0 : DELETE_HORIZON_BIT
-  const attributes = (attributesAt(source, position) & KNOWN_ATTRIBUTES & ~CODEC_MASK) | horizonBit
+  const attributes = (attributesAt(source, position) & KNOWN_ATTRIBUTES) | horizonBit
   const hasAppendTime = isLogAppendTimeAt(source, position)
   writeInt32(batch, BATCH_LENGTH_AT, batch.length - LOG_OVERHEAD_BYTES)
-  writeInt16(batch, ATTRIBUTES_AT, attributes | CODECS.indexOf(codec))
+  writeInt16(batch, ATTRIBUTES_AT, attributes)
   if (fields.deleteHorizonMs !== undefined) {
     writeInt64(batch, BASE_TIMESTAMP_AT, fields.deleteHorizonMs)
   }

@@ -153,7 +153,7 @@ function skip(error: unknown, block: Uint8Array, position: number, report?: OnUn
 
 /** Splits a read at block boundaries, and yields the relative start and the length of each part. */
 export function* blocksOf(length: number, position: number): Generator<[number, number]> {
-  for (let at = 0; at < length; ) {
+  for (let at = 0; at < length;) {
     const bytes = Math.min(length - at, BLOCK_BYTES - ((position + at) % BLOCK_BYTES))
     yield [at, bytes]
     at += bytes

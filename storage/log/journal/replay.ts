@@ -276,7 +276,7 @@ function* joined(
   segment: number,
 ): Generator<{ bytes: Buffer; position: number }> {
   const own = entries.filter(({ baseOffset }) => baseOffset === segment)
-  for (let i = 0; i < own.length; ) {
+  for (let i = 0; i < own.length;) {
     const { position } = own[i]!
     const parts: Uint8Array[] = []
     for (let size = 0; size < WRITE_BYTES_MAX && own[i]?.position === position + size; i++) {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { FirstBatches, GIVEN_UP_MS, WAITING_MAX } from './first-batches.ts'
 
 const batch = (baseSequence: number, producerId = 1, producerEpoch = 0) => ({
@@ -9,14 +9,14 @@ const batch = (baseSequence: number, producerId = 1, producerEpoch = 0) => ({
 })
 
 describe('storage/log/producers/first-batches', () => {
-  it('accepts the earliest batch first, whichever part of a burst a failure swallows', () => {
+  it('accepts the earliest batch first, whichever part of a burst a failure swallows', async () => {
     const burst = fc.record({
       first: fc.oneof(fc.constant(0), fc.nat(1_000_000)),
       sizes: fc.array(fc.integer({ min: 1, max: 100 }), { minLength: 1, maxLength: 5 }),
       lost: fc.nat(5),
       backoffMs: fc.constantFrom(0, 100, 10 * GIVEN_UP_MS),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(burst, ({ first, sizes, lost, backoffMs }) => {
         const guard = new FirstBatches()
         const sequences = sizes.map((_, at) => sizes.slice(0, at).reduce((a, b) => a + b, first))

@@ -231,7 +231,7 @@ export class PackedProducers {
   /** Returns the index of the first page that reaches the ID, or else of the last page. */
   #indexOf(producerId: number): number {
     let low = 0
-    for (let high = this.#pages.length - 1; low < high; ) {
+    for (let high = this.#pages.length - 1; low < high;) {
       const middle = (low + high) >> 1
       if (this.#pages[middle]!.lastId < producerId) low = middle + 1
       else high = middle

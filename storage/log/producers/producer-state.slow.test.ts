@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { finish } from '../../../base/slices.ts'
 import { retainedBytes } from '../../../base/testing/retained-bytes.ts'
 import { shortOrLong } from '../../../base/testing/test-run.ts'
@@ -50,7 +50,7 @@ function restored(bytes: Buffer, nowMs: number): Producers {
 }
 
 describe('producer state', () => {
-  it('treats each of many producers as if it were the only one', () => {
+  it('treats each of many producers as if it were the only one', async () => {
     const step = fc.record({
       kind: fc.constantFrom('write', 'write', 'begin', 'commit', 'expire', 'expireOne', 'copy'),
       first: fc.nat(700),
@@ -85,10 +85,10 @@ describe('producer state', () => {
       const restart = (one: Producers) => restored(finish(encodeSnapshot(one)), 50)
       assert.deepEqual(sorted(restart(producers)), sorted(...alone.map(restart)))
     })
-    fc.assert(property, { numRuns: shortOrLong(15, 500) })
+    await fc.assert(property, { numRuns: shortOrLong(15, 500) })
   })
 
-  it("accepts a producer's next batch whenever it was forgotten, and otherwise no gap", () => {
+  it("accepts a producer's next batch if it was forgotten, and otherwise no gap", async () => {
     const step = fc.constantFrom('write', 'end', 'end', 'bump', 'forget', 'pack', 'restart')
     const property = fc.property(fc.array(step, { minLength: 10, maxLength: 30 }), (steps) => {
       let producers = new Producers()
@@ -118,7 +118,7 @@ describe('producer state', () => {
         assert.equal(producers.check(gap, true), OUT_OF_ORDER_SEQUENCE_NUMBER)
       })
     })
-    fc.assert(property, { numRuns: shortOrLong(500, 10_000) })
+    await fc.assert(property, { numRuns: shortOrLong(500, 10_000) })
   })
 
   for (const batches of [1, 5]) {

@@ -438,7 +438,7 @@ export class LogReader {
     const { nextOffset } = plan
     const { compactions } = this.#state.rewrites
     const visited: [Segment, number][] = []
-    for (let copied = 0; ; ) {
+    for (let copied = 0; ;) {
       const segment = this.#segmentOf(plan)
       const wanted = wantedBytes(segment, plan, limitBytes - copied)
       if (segment === undefined || wanted < RECORDS_AT) return copied

@@ -163,7 +163,7 @@ class Bench {
     const plan = new ReadPlan()
     const target = TARGET
     const found = new Map<number, string>()
-    for (let at = log.logStartOffset; at < log.logEndOffset; ) {
+    for (let at = log.logStartOffset; at < log.logEndOffset;) {
       log.reader.locate(at, EVERYTHING, plan)
       const length = plan.error === 0 ? this.#copy(log, plan, target) : 0
       if (length === 0) {

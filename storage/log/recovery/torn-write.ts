@@ -85,7 +85,7 @@ function hasUnwrittenSector(bytes: Buffer, { position, offset }: ScanEnd): boole
   const header = Buffer.alloc(12)
   writeInt64(header, 0, offset)
   const naturalZeros = header.findIndex((byte) => byte !== 0)
-  for (let from = 0; from < bytes.length; ) {
+  for (let from = 0; from < bytes.length;) {
     const to = Math.min(bytes.length, from + SECTOR_BYTES - ((position + from) % SECTOR_BYTES))
     if (to > naturalZeros && bytes.subarray(from, to).equals(ZEROS.subarray(0, to - from))) {
       return true

@@ -39,7 +39,7 @@ export async function restoreEpochs(
   donors: readonly Donor[],
   skippable: readonly CorruptRange[],
 ): Promise<void> {
-  for (let i = 0; i < state.epochs.hidden.length; ) {
+  for (let i = 0; i < state.epochs.hidden.length;) {
     // What remains of a range has new neighbours, against which the donors are compared again.
     if (!(await narrow(state, state.epochs.hidden[i]!, donors, skippable))) i++
   }
@@ -121,7 +121,7 @@ function clipped<Range extends CorruptRange>(range: Range, within: CorruptRange)
 async function historyOf(donor: Donor, state: LogState, range: CorruptRange): Promise<History> {
   const { epochs } = state
   const runs: Run[] = []
-  for (let offset = await intactBefore(donor, state, range); ; ) {
+  for (let offset = await intactBefore(donor, state, range); ;) {
     const copy = await donor.read(offset, Number.MAX_SAFE_INTEGER)
     const isSilent = copy.state === 'UNAVAILABLE' || copy.state === 'UNSUPPORTED'
     if (copy.nextOffset <= offset) return isSilent ? SILENT : compare(state, range, runs)

@@ -146,7 +146,7 @@ export class IndexFile {
 
   #countUpTo(value: number, field: Field, bytes: Buffer, entries: number): number {
     let low = 0
-    for (let high = entries; low < high; ) {
+    for (let high = entries; low < high;) {
       const middle = (low + high) >>> 1
       if (field(bytes, middle * this.format.entryBytes) <= value) low = middle + 1
       else high = middle
@@ -158,7 +158,7 @@ export class IndexFile {
   async prefetch(key: number): Promise<void> {
     const entry = Buffer.alloc(this.format.entryBytes)
     let low = 0
-    for (let high = this.#pageCount; low < high; ) {
+    for (let high = this.#pageCount; low < high;) {
       const middle = (low + high) >>> 1
       await this.#fillAsync(entry, middle * this.pageEntries)
       if (this.format.key(entry, 0) <= key) low = middle + 1

@@ -128,7 +128,7 @@ export async function scanIntact(
 ): Promise<number> {
   const allowsGaps = offset === undefined
   let damagedBytes = 0
-  for (let from = { position, offset: offset ?? segment.baseOffset }; ; ) {
+  for (let from = { position, offset: offset ?? segment.baseOffset }; ;) {
     const start = { ...from, epoch: -1, allowsGaps, firstBytes: FIRST_CHUNK_BYTES }
     const end = await scanSegment(segment, start, visit)
     if (!end.isCorrupt || segment.state === 'gone') return damagedBytes

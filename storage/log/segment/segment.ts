@@ -297,7 +297,7 @@ export class Segment implements FileOwner {
     const { indexes } = this
     const { window } = this.#deps.shared
     window.reset(this.file)
-    for (let position = this.acceptedBytes - indexes.bytesSinceEntry; ; ) {
+    for (let position = this.acceptedBytes - indexes.bytesSinceEntry; ;) {
       const at = window.headerAt(position, this.acceptedBytes)
       if (at < 0 || !this.isPlausible(window.buffer, at, position)) return
       if (maxTimestampAt(window.buffer, at) > indexes.maxTimestampMs) {
@@ -357,7 +357,7 @@ export class Segment implements FileOwner {
     const { rebuilds } = indexes
     const rebuilt = new SegmentIndexes(this, this.#deps)
     const found = new Found()
-    for (let position = 0, stepEnd = 0, offset = this.baseOffset; position < this.acceptedBytes; ) {
+    for (let position = 0, stepEnd = 0, offset = this.baseOffset; position < this.acceptedBytes;) {
       if (position >= stepEnd) {
         yield position
         if (this.#state === 'gone' || this.indexes !== indexes || indexes.rebuilds > rebuilds)

@@ -10,7 +10,6 @@
 import { assert } from '../../../base/assert.ts'
 import type { Disk } from '../../../base/disk.ts'
 import { isShortage } from '../../../base/errors.ts'
-import { groupBy } from '../../../base/group-by.ts'
 import { LEADER_EPOCHS, readChecked, readTopicIdFile } from '../files/checkpoints.ts'
 import { removedStem } from '../files/names.ts'
 import { ignoreStorageError } from '../shortage.ts'
@@ -35,7 +34,7 @@ const COMPARED_BYTES = 4096
  * others are compared by rank, then by the later log end, and then the first listed wins.
  */
 export function newestCopies(disk: Disk, listed: readonly ListedLog[], rank: CopyRank): Copies {
-  const byName = groupBy(listed, nameOf)
+  const byName = Map.groupBy(listed, nameOf)
   const newest: ListedLog[] = []
   const older: ListedLog[] = []
   for (const copies of byName.values()) {

@@ -5,7 +5,6 @@
 
 import { assert } from '../../../base/assert.ts'
 import { isShortage, StorageError } from '../../../base/errors.ts'
-import { groupBy } from '../../../base/group-by.ts'
 import { allOf } from '../concurrency.ts'
 import type { LogConfig } from '../config.ts'
 import { PARTITION_METADATA, renderTopicId } from '../files/checkpoints.ts'
@@ -203,7 +202,7 @@ export class LogStore {
       this.#removals.removeLater(parent, path)
     }
     await Promise.all(older.map((copy) => this.#removeFound(copy, true)))
-    for (const [directory, { length: count }] of groupBy(older, ({ parent }) => parent)) {
+    for (const [directory, { length: count }] of Map.groupBy(older, ({ parent }) => parent)) {
       const message = 'Found logs in two directories; quarantining the older copies as *-stray'
       logger.warn(message, { event: 'log.duplicates_quarantined', directory, count })
     }

@@ -61,7 +61,7 @@ class MemorySegment implements CleanableSegment, CleanedSegment {
 
   batches(): Buffer[] {
     const batches: Buffer[] = []
-    for (let at = 0; at < this.bytes.length; ) {
+    for (let at = 0; at < this.bytes.length;) {
       const size = batchSizeAt(this.bytes, at)
       batches.push(this.bytes.subarray(at, at + size))
       at += size

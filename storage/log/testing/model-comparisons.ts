@@ -17,7 +17,7 @@ export class ModelComparisons {
   read(from: number, to: number, limitBytes: number): ModelRecord[] {
     const plan = this.#plan
     const found: ModelRecord[] = []
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       this.#bench.log.reader.locate(at, to, plan)
       assert.equal(plan.error, 0, `locate ${at}`)
       if (plan.segment === undefined) break

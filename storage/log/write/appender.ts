@@ -245,7 +245,7 @@ export class Appender {
     const nowMs = state.deps.clock.nowMs()
     const expiredToMs = state.offsets.end < liveFrom ? state.shared.producersExpiredToMs() : 0
     this.#isAwaited = false
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const size = end - at < RECORDS_AT ? 0 : batchSizeAt(source, at)
       const fault = faultOf(source, at, end, size, state.offsets.end, state.epochs.latest)
       if (fault !== undefined) throw new CorruptionError(state.directory, fault)

@@ -149,7 +149,7 @@ async function copyPart(
   try {
     const piece = Buffer.allocUnsafeSlow(Math.min(PIECE_BYTES, endPosition - position))
     let unsyncedBytes = 0
-    for (let from = position; from < endPosition; ) {
+    for (let from = position; from < endPosition;) {
       const wanted = Math.min(piece.length, endPosition - from)
       const length = await segment.readAsync(piece, 0, wanted, from)
       if (!isWanted()) return false

@@ -247,7 +247,7 @@ export class RecentBatches implements RingUser, DeferredBytes {
     const positions = this.#positions
     const memory = this.#memory
     const end = Math.min(position + length, positions.at(-1)!)
-    for (let from = position, index = floorOf(positions, from); from < end; ) {
+    for (let from = position, index = floorOf(positions, from); from < end;) {
       assert(memory.isIntact(this.#sources[index]!), 'the batch is still in memory')
       const to = Math.min(end, this.#runEnd(index, end))
       const at = memory.indexOf(this.#sources[index]!) + from - positions[index]!

@@ -93,7 +93,7 @@ export class Replacement implements CleanedSegment {
     const interval = this.#indexIntervalBytes
     segment.file.use().write(source, start, end, segment.acceptedBytes)
     segment.file.isDirty = true
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const size = batchSizeAt(source, at)
       assert(size >= RECORDS_AT && at + size <= end, 'whole batches are appended')
       const baseOffset = baseOffsetAt(source, at)

@@ -82,7 +82,7 @@ async function updatedTier(job: CopyJob): Promise<StoredRange | undefined> {
   const current = () => term.pointer()?.range
   const isOutdated = (range = emptyRange(-1)) =>
     range.endOffset < upTo || range.startOffset < earliestOffset
-  for (let isChanged = true; isChanged && isOutdated(current()); ) {
+  for (let isChanged = true; isChanged && isOutdated(current());) {
     const before = current()?.sizeBytes ?? 0
     isChanged = await uploads
       .run(() => tiering.step(upTo))

@@ -39,7 +39,7 @@ export class FetchScan {
 
   /** Returns true if this chunk completes the response. Only one request may be in flight. */
   feed(chunk: Buffer): boolean {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       if (this.#skip > 0) {
         const count = Math.min(this.#skip, chunk.length - at)
         this.#skip -= count

@@ -33,7 +33,7 @@ async function startJvm(): Promise<RunTool> {
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]()
   return async (words) => {
     child.stdin.write(`${words.join('\t')}\n`)
-    for (let last = ''; ; ) {
+    for (let last = ''; ;) {
       const { value: line } = await lines.next()
       if (line === undefined) throw new Error(`the perf tools have exited: ${last}`)
       if (line === 'done') return last

@@ -1,6 +1,5 @@
 /** The record batch that a produce benchmark sends. */
-import { execFileSync } from 'node:child_process'
-import { CODECS, type Codec, canCompress, compress } from '../../../base/wire/batch/compression.ts'
+import { CODECS, compress } from '../../../base/wire/batch/compression.ts'
 import { compressLz4 } from '../../../base/wire/batch/portable-blocks.ts'
 import { recordBatch, sampleValues } from '../../rig/frames.ts'
 import type { LoadJob } from './load-job.ts'
@@ -11,16 +10,8 @@ export function sampleBatch(job: LoadJob): Buffer {
     job.isJson === true ? jsonValues(recordCount) : sampleValues(recordCount, valueBytes)
   if (codec === 'none') return recordBatch({ values })
   const apply = (records: Buffer) =>
-    job.isOneBlock ? oneLz4Block(records) : compressed(codec, records)
+    job.isOneBlock ? oneLz4Block(records) : compress(codec, records)
   return recordBatch({ values, compress: { codec: CODECS.indexOf(codec), apply } })
-}
-
-/** Node.js 20 cannot compress with zstd, so the `zstd` program must be installed there. */
-function compressed(codec: Codec, records: Buffer): Buffer {
-  if (canCompress(codec)) return compress(codec, records)
-  return execFileSync('zstd', ['-3', '--no-check', `--stream-size=${records.length}`], {
-    input: records,
-  })
 }
 
 function oneLz4Block(records: Buffer): Buffer {

@@ -62,7 +62,7 @@ async function prepare(context: BenchmarkContext, access: ClientAccess): Promise
   await makeReplicatedTopic(group, CONSUMED.topic, { ...placement, configs: {} })
   await measureRun({ ...CONSUMED, rateOf: producerRate })
   await warmUpServers(context, pids, async (seconds) => {
-    for (const endMs = performance.now() + 1000 * seconds; performance.now() < endMs; )
+    for (const endMs = performance.now() + 1000 * seconds; performance.now() < endMs;)
       await measure()
   })
   return { measure, close: () => group.remove() }

@@ -53,7 +53,7 @@ async function outcomeOf(port: number, bytes: Buffer): Promise<string> {
     const timer = setTimeout(() => end('silence'), WAIT_MS)
     socket.on('error', () => end('closed'))
     socket.on('close', () => end('closed'))
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       received.push(chunk)
       const all = Buffer.concat(received)
       if (all.length < 8 || all.length < 4 + all.readInt32BE(0)) return

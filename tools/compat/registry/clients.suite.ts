@@ -75,7 +75,7 @@ describe('tools/compat/registry: serializers', function () {
     it(`reads the nested messages of the ${language} client as ${mapEntries}`, async function () {
       const command = [...(await driverOrSkip(this, language)), ...words]
       const url = cluster.urls[0]!
-      const files = smallSamples(6)
+      const files = await smallSamples(6)
       const steps = files.flatMap(({ text, messages }, at) => {
         const descriptor = parseSchema({ format: 'PROTOBUF', text, imports: [] }).serialize()
         const file = {

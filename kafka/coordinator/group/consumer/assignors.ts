@@ -108,7 +108,7 @@ function assignUniformly(subscriptions: readonly Subscription[]): Map<string, Pa
   pools.sort((one, other) => one.seats.length - other.seats.length)
   const plans = pools.map(planOf)
   const stepsPerPass = plans.reduce((steps, plan) => steps + plan.seats.length, 0)
-  for (let steps = 0, isChanged = true; isChanged && steps < BALANCING_STEPS_MAX; ) {
+  for (let steps = 0, isChanged = true; isChanged && steps < BALANCING_STEPS_MAX;) {
     isChanged = false
     for (const plan of plans) if (level(plan)) isChanged = true
     steps += stepsPerPass
@@ -145,7 +145,7 @@ function level({ seats, quotas, size }: Plan): boolean {
   }
   // Search for the highest load to which the pool can raise all of its members.
   let low = elsewhere.reduce((least, load) => Math.min(least, load))
-  for (let high = low + size; low < high; ) {
+  for (let high = low + size; low < high;) {
     const middle = Math.ceil((low + high) / 2)
     if (neededFor(middle) <= size) low = middle
     else high = middle - 1

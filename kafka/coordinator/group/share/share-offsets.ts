@@ -1,6 +1,5 @@
 /** Describes, resets and deletes the start offsets of share groups. */
 
-import { groupBy } from '../../../../base/group-by.ts'
 import {
   GROUP_ID_NOT_FOUND,
   INVALID_REQUEST,
@@ -136,7 +135,7 @@ export class ShareOffsets {
       coordinatorFailure,
     )
     if ('errorCode' in topics) return topics
-    const byTopic = groupBy(await this.positions(groupId, topics, asked), ({ topic }) => topic)
+    const byTopic = Map.groupBy(await this.positions(groupId, topics, asked), ({ topic }) => topic)
     return [...byTopic].map(([topicName, positions]) => ({
       topicName,
       topicId: positions[0]!.topicId,

@@ -145,7 +145,7 @@ export class SharePartition {
     const delivery = new Delivery(budget)
     const nowMs = this.#deps.clock.nowMs()
     const lockedUntilMs = this.#deps.clock.monotonicMs() + this.#settings.lockDurationMs
-    for (let offset = flight.startOffset; budget.records > 0; ) {
+    for (let offset = flight.startOffset; budget.records > 0;) {
       const range = this.#nextDeliverable(offset, nowMs, budget)
       if (range === undefined) {
         offset = this.#scannedTo

@@ -22,7 +22,7 @@ export function nextCronMs(cron: string, timeZone: string, afterMs: number): num
   const pattern = new CronPattern(cron)
   const isHourly = pattern.hour.every(Boolean)
   const offsetAt = (timeMs: number) => offsetMs(timeZone, timeMs)
-  for (let fromMs = (Math.floor(afterMs / 1000) + 1) * 1000; ; ) {
+  for (let fromMs = (Math.floor(afterMs / 1000) + 1) * 1000; ;) {
     const [before, offset] = [offsetAt(fromMs - STEADY_MS), offsetAt(fromMs)]
     const nextBy = (one: number) => nextLocalMs(pattern, fromMs + one) - one
     const hasJustChanged = (timeMs: number) =>

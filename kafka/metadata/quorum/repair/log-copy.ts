@@ -245,7 +245,7 @@ function collect(segments: readonly SegmentFile[], batches: readonly Batch[], to
   for (const segment of segments) {
     const isExplained = bad.at(-1)?.fromOffset === offset
     if (segment.baseOffset > offset && offset >= tornFrom && !isExplained) break
-    for (let position = 0; position < segment.bytes.length; ) {
+    for (let position = 0; position < segment.bytes.length;) {
       const batch = batches[index]?.segment === segment ? batches[index] : undefined
       const bytes = segment.bytes.subarray(position, batch?.position)
       if (bytes.length > 0) {
@@ -271,7 +271,7 @@ function collect(segments: readonly SegmentFile[], batches: readonly Batch[], to
  */
 function isTornWrite(bytes: Buffer, position: number, isFollowed: boolean): boolean {
   if (bytes.length < RECORDS_AT) return true
-  for (let from = 0; from < bytes.length; ) {
+  for (let from = 0; from < bytes.length;) {
     const to = Math.min(bytes.length, from + SECTOR_BYTES - ((position + from) % SECTOR_BYTES))
     if (bytes.subarray(from, to).equals(ZEROS.subarray(0, to - from))) return true
     from = to

@@ -217,7 +217,7 @@ export class MergedCopies {
    */
   #extend(known: History): History {
     const history = new Map(known)
-    for (let isGrowing = true; isGrowing; ) {
+    for (let isGrowing = true; isGrowing;) {
       isGrowing = false
       for (const other of this.#histories.values()) {
         let shared = -1

@@ -73,7 +73,7 @@ function isSame(one: Batch, other: Batch): boolean {
 
 function intactBatches(bytes: Buffer): readonly Batch[] {
   const batches: Batch[] = []
-  for (let position = 0; position + RECORDS_AT <= bytes.length; ) {
+  for (let position = 0; position + RECORDS_AT <= bytes.length;) {
     const batch = batchAt(bytes, position)
     if (batch !== undefined) batches.push(batch)
     position += batch?.data.length ?? 1

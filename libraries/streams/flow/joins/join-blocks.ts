@@ -42,7 +42,7 @@ const lastMsOf = (timestampMs: number): number =>
 /** Iterates over the records of a stored block. */
 export function* recordsOfBlock(storeKey: string, text: string) {
   const firstMs = timeAt(storeKey, 0) - SPAN_MS + 1
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const keyEnd = at + HEADER_BYTES + uint32At(text, at + UINT32_BYTES)
     yield {
       timestampMs: firstMs + uint32At(text, at),

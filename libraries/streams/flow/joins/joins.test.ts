@@ -1,6 +1,6 @@
 /** Compares joins and grouped tables with brute-force computations, across crashes. */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { shortOrLong } from '../../../../base/testing/test-run.ts'
 import { app, json, string, topic } from '../../app.ts'
 import { driver } from '../../testing/driver.ts'
@@ -40,7 +40,7 @@ describe('stream-stream joins', () => {
 
   it('equal a brute-force join of records that arrive within the grace period', async () => {
     const arrivals = fc.array(arrival, { maxLength: 40, size: 'max' })
-    const property = fc.asyncProperty(window, arrivals, async (bounds, given) => {
+    const property = fc.property(window, arrivals, async (bounds, given) => {
       const d = driver(joiner(bounds), { partitions: 1 })
       let nowMs = 0
       const records = given.map((one, at) => {
@@ -146,7 +146,7 @@ describe('grouped tables and foreign-key joins', () => {
 
   it('equal a brute-force computation when updates overtake each other', async () => {
     const updates = fc.array(update, { minLength: 1, maxLength: 30, size: 'max' })
-    const property = fc.asyncProperty(updates, async (given) => {
+    const property = fc.property(updates, async (given) => {
       const d = driver(census)
       const rows = new Map<string, { city: string | null; age: number } | null>()
       const names = new Map<string | null, string | null>()

@@ -43,7 +43,7 @@ export function listCodec(item: Codec<unknown>): Codec<unknown> {
     },
     decode(bytes) {
       const list: unknown[] = []
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const end = at + UINT32_BYTES + bytes.readUInt32BE(at)
         list.push(item.decode(bytes.subarray(at + UINT32_BYTES, end)))
         at = end

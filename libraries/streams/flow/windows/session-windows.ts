@@ -81,7 +81,7 @@ class Sessions extends WindowedState<SessionFold> {
     // A closed session has its final result, so a record near it begins another one.
     // Mutation test: streams-reopen-session
     const firstMs = this.closedMs
-    for (let fromMs = Math.max(timestampMs - this.#gapMs, firstMs); ; ) {
+    for (let fromMs = Math.max(timestampMs - this.#gapMs, firstMs); ;) {
       const [indexKey] = this.#index.keys.between(prefix + timeText(fromMs), prefix + CLOCK_KEY, 1)
       if (indexKey === undefined) return near
       const endMs = timeAt(indexKey, prefix.length)

@@ -1,5 +1,5 @@
 module odradek/registry-interop
 
-go 1.26.0
+go 1.27.0
 
 require github.com/twmb/franz-go/pkg/sr v1.9.0

@@ -1,5 +1,5 @@
-// @platformatic/kafka against one node. It needs Node 22, so it runs in a process of that version,
-// from the cache directory where the package is installed.
+// @platformatic/kafka against one node. It runs in its own process, from the cache directory where
+// the package is installed.
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
