@@ -4,6 +4,7 @@
  *
  * Invariant: a partition is opened at the group's committed offset, with the state at that offset.
  */
+
 import { within } from '../../base/clock.ts'
 import type { Holder } from '../client/group/membership.ts'
 import { type Found, recreatedInput } from './checkpoints.ts'
@@ -16,6 +17,7 @@ import { hasState, inputsOf, sourcesOf } from './graph/definition.ts'
 import { internalTopicsOf } from './graph/topics.ts'
 import { Membership } from './membership.ts'
 import { migrate } from './migrations/migrate.ts'
+import { checkRounded } from './migrations/rounded-state.ts'
 import { progressIn } from './offset-metadata.ts'
 import { keyOf, type Output, type TopicPartition } from './partition.ts'
 import { committersOf } from './predecessors.ts'
@@ -161,7 +163,7 @@ export class Assignment implements Holder, CommitListener {
       return ends
     }
     const migrated = await migrate({ ...access, commit }, app, position)
-    return { position: migrated, stores: await loadStores(access, app, migrated) }
+    return checkRounded(access, app, migrated, await loadStores(access, app, migrated))
   }
 
   onClaimed(place: TopicPartition): void {

@@ -85,6 +85,16 @@ describe('64-bit integers in JSON', () => {
     )
   })
 
+  it('are scores', async () => {
+    const best = await run((t) => {
+      t.stream(orders)
+        .top('best', 1, ({ id }) => id)
+        .updates()
+        .to(out)
+    })
+    assert.equal(best.at(-1), `"k" [{"id":${IDS.at(-1)}}]`)
+  })
+
   it('fail the record whose result is a Set in state, or NaN in the output', async () => {
     const add = (ids: Set<bigint>, { id }: Order) => ids.add(id)
     const sum = { init: () => new Set<bigint>(), add } as never

@@ -219,7 +219,7 @@ export interface Stream<K, V> {
     this: Keyed<K, Stream<K, V>>,
     name: string,
     count: number,
-    score: (value: V, key: K) => number,
+    score: (value: V, key: K) => number | bigint,
     ...codec: NeedsCodec<V>
   ): Table<K, V[]>
   /** Counts the different results of `by` for each key. They are compared as JSON. */
@@ -314,7 +314,7 @@ export interface WindowedStream<K, V> {
   top(
     name: string,
     count: number,
-    score: (value: V, key: K) => number,
+    score: (value: V, key: K) => number | bigint,
     ...codec: NeedsCodec<V>
   ): WindowedTable<K, V, V[]>
   /** Counts the different results of `by`. The windows must be tumbling or calendar windows. */
@@ -338,7 +338,7 @@ export interface SessionStream<K, V> {
   top(
     name: string,
     count: number,
-    score: (value: V, key: K) => number,
+    score: (value: V, key: K) => number | bigint,
     ...codec: NeedsCodec<V>
   ): SessionTable<K, V, V[]>
 }
@@ -430,7 +430,7 @@ export interface WindowedTable<K, V, A> extends Windows<K, V, A, A> {
   top(
     name: string,
     count: number,
-    score: (value: A, key: K) => number,
+    score: (value: A, key: K) => number | bigint,
   ): Stream<Omit<Windowed<K>, 'key'>, { readonly key: K; readonly value: A }[]>
   /** Exists only for type inference and is undefined at run time. */
   readonly kind?: 'time'

@@ -175,6 +175,8 @@ export interface LoadedStore {
   /** For a table, a sample of its rows for each function that other state depends on. */
   readonly samples?: readonly RowSample[]
   readonly keyCheck?: KeyCodecCheck | undefined
+  /** The range of the numbers in values that may be rounded integers, if there are any. */
+  readonly rounded?: readonly number[]
 }
 
 /** The persisted state of a clock. */

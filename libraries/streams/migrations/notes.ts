@@ -11,14 +11,17 @@ export interface MigrationNotes {
   readonly withEqualKeys?: readonly string[] | undefined
   /** Set once step 3 has run. Without it, release 0.7.0 reads the table's topic again. */
   readonly hasWholeRows?: true | undefined
+  /** Set once the stores have been scanned: the lowest and the highest rounded number, if any. */
+  readonly rounded?: readonly number[] | undefined
 }
 
 /** Returns the notes that every later commit of a partition must repeat. */
 export function migrationNotesOf(notes: MigrationNotes): MigrationNotes {
-  const { migrated, withEqualKeys, hasWholeRows } = notes
+  const { migrated, withEqualKeys, hasWholeRows, rounded } = notes
   return {
     ...(migrated && { migrated }),
     ...(withEqualKeys && { withEqualKeys }),
     ...(hasWholeRows && { hasWholeRows }),
+    ...(rounded && { rounded }),
   }
 }

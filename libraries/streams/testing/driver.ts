@@ -34,6 +34,7 @@ import {
   placedTopicsOf,
 } from '../graph/partitioners.ts'
 import { ROW_BYTES_MIN, rowTopicsOf } from '../graph/topics.ts'
+import { checkRounded } from '../migrations/rounded-state.ts'
 import type { Position } from '../partition.ts'
 import { PartitionMap } from '../partition-map.ts'
 import type { StartOptions } from '../running.ts'
@@ -370,7 +371,8 @@ export class Driver<R = unknown> {
           partition,
           offset: this.#startOf(topic, partition),
         }
-        return { position, stores: await loadStores(access, this.#app, position) }
+        const stores = await loadStores(access, this.#app, position)
+        return checkRounded(access, this.#app, position, stores)
       })
     })
     const all = await Promise.all(opened)

@@ -5,6 +5,7 @@ import type { RecordHeader } from '../../../../base/wire/batch/records.ts'
 import { durationMs } from '../../../client/options/duration.ts'
 import type { Codec } from '../../../client/topics/codec.ts'
 import type { Topic } from '../../../client/topics/topic.ts'
+import { unrounded } from '../../migrations/rounded-values.ts'
 import type { Output } from '../../partition.ts'
 import { decoded } from '../../stores/store-cache.ts'
 import type { Moment } from '../../time/stamp.ts'
@@ -18,6 +19,8 @@ export interface Handler {
   readonly codec: Codec<unknown> | undefined
   readonly hasTimers: boolean
   readonly hasStream: boolean
+  /** See `LoadedStore.rounded`. */
+  readonly rounded: readonly number[] | undefined
   stateOf(id: string): string | undefined
   dueMsOf(id: string): number | undefined
   checkState(id: string, value: Uint8Array): void
@@ -39,6 +42,8 @@ export class Attempt {
   readonly #id: string
   /** Undefined when a timer is firing. */
   readonly headers: readonly RecordHeader[] | undefined
+  /** The value of the record that is being handled. */
+  value: unknown
   #isOver = false
 
   constructor(
@@ -73,7 +78,8 @@ export class Attempt {
         if (this.change !== undefined) return codec.decode(Buffer.from(this.change))
         const text = this.#handler.stateOf(this.#id)
         if (text === undefined) return undefined
-        return decoded({ name: this.#handler.name, value: codec }, text)
+        const state = decoded({ name: this.#handler.name, value: codec }, text)
+        return unrounded(this.#handler.rounded, state, this.value)
       },
       set: (value) => {
         const bytes = this.#codec().encode(value)

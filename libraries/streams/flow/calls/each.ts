@@ -68,6 +68,7 @@ class Keys implements Handler, Keeper {
   readonly codec: Codec<unknown> | undefined
   readonly hasTimers: boolean
   readonly hasStream: boolean
+  readonly rounded: readonly number[] | undefined
   readonly spec: EachSpec
   readonly isTimed: boolean
   readonly #task: TaskContext
@@ -95,6 +96,7 @@ class Keys implements Handler, Keeper {
     this.#task = task
     const store = state ?? timers?.store
     this.#spellings = store && task.load(store).spellings
+    this.rounded = state && task.load(state).rounded
     this.#state = state && this.#open(state)
     this.#timers = timers && this.#open(timers.store!)
     task.keep(node, this)
@@ -365,6 +367,7 @@ class KeyJob implements Job {
     const { spec } = this.#keys
     const { key, value } = spec.isUndecoded ? decodedRecord(arrival.value as Undecoded) : arrival
     this.#key = key
+    attempt.value = value
     return spec.run(value, new ContextOfRecord(key, attempt, signal, this.#ticket))
   }
 }

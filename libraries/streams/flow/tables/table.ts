@@ -11,6 +11,7 @@ import type {
   Source,
   TaskContext,
 } from '../../graph/graph.ts'
+import { unroundingFold } from '../../migrations/rounded-values.ts'
 import type { Store } from '../../stores/store.ts'
 import { type CacheEntry, type Change, type Fold, StoreCache } from '../../stores/store-cache.ts'
 import { Updates } from '../updates.ts'
@@ -100,9 +101,10 @@ export function aggregate(input: Edge, store: Store, fold: Fold, isIsolated = fa
     isIsolated,
     open(task, out) {
       const rows = new Rows(task, node, out)
+      const exactFold = unroundingFold(task.load(store).rounded, fold)
       return (key, value, timestampMs) => {
         if (value === null) return task.drop(node, 'null_value')
-        rows.add(fold, key, value, timestampMs)
+        rows.add(exactFold, key, value, timestampMs)
       }
     },
   }

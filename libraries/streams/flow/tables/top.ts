@@ -7,7 +7,7 @@ import { plain } from '../operators.ts'
 import type { SessionFold } from '../windows/session-windows.ts'
 import type { Windowed } from '../windows/windows.ts'
 
-export type Score = (value: unknown, key: unknown) => number
+export type Score = (value: unknown, key: unknown) => number | bigint
 
 /** Among equal scores, the value that came first stays ahead. */
 export function topFold(name: string, count: number, score: Score): SessionFold {
@@ -17,7 +17,7 @@ export function topFold(name: string, count: number, score: Score): SessionFold 
   const add = (sum: unknown, value: unknown, key: unknown) => {
     const best = sum as readonly unknown[]
     const own = score(value, key)
-    if (typeof own !== 'number' || Number.isNaN(own)) {
+    if (typeof own !== 'bigint' && (typeof own !== 'number' || Number.isNaN(own))) {
       throw new TypeError(`the score of ${name} is ${String(own)} instead of a number`)
     }
     const at = best.findLastIndex((one) => score(one, key) >= own) + 1

@@ -1,6 +1,7 @@
 /** The state that the aggregations over time windows, sliding windows and sessions share. */
 
 import type { Edge, Forward, Keeper, Node, Outputs, TaskContext } from '../../graph/graph.ts'
+import { unroundingFold } from '../../migrations/rounded-values.ts'
 import type { CommittedStore } from '../../state/committed-store.ts'
 import { CLOCK_KEY, PREFIX, TIME_BYTES, timeAt } from '../../state/layout.ts'
 import type { Store } from '../../stores/store.ts'
@@ -53,10 +54,10 @@ export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
   #expiredMs = 0
 
   constructor(task: TaskContext, store: Store, fold: F, out: Outputs) {
-    const { committed, windows } = task.load(store)
+    const { committed, windows, rounded } = task.load(store)
     this.#task = task
     this.store = store
-    this.fold = fold
+    this.fold = unroundingFold(rounded, fold)
     this.cells = new StoreCache(store, committed, task.undo)
     this.updates = new Updates(task, out)
     this.#final = out('final')
