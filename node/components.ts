@@ -235,8 +235,10 @@ function cyclesOf(node: Components) {
     withValidation: (topic: string, of: TopicValues) => withValidation(node.schemas, topic, of),
     /** Lag allows for open transactions, and for the records that a share group has acquired. */
     blockedMs: (partition: Partition) => node.health.openTransactions.blockedMs(partition),
-    inFlight: (groupId: string, { topicId, index: partition }: Partition) =>
-      node.coordinators.shares.fetches.partitions.find({ groupId, topicId, partition })?.inFlight,
+    firstReady: (groupId: string, { topicId, index: partition }: Partition) =>
+      node.coordinators.shares.fetches.partitions
+        .find({ groupId, topicId, partition })
+        ?.state?.firstReady(),
     /** An internal topic is created with the settings that its coordinator defines. */
     internalTopic: (name: string) => node.coordinators.topic(name),
     /** A coordinator loads its state only if the heap can hold it. */
@@ -302,9 +304,9 @@ function partitionsOf(
 }
 
 function lagsOf(common: Common, partitions: Partitions, cycles: Cycles): ClusterLags {
-  const { blockedMs, inFlight } = cycles
+  const { blockedMs, firstReady } = cycles
   const find = (topic: string, index: number) => partitions.find(topic, index)
-  const local = new PartitionLags({ clock: common.clock, find, blockedMs, inFlight })
+  const local = new PartitionLags({ clock: common.clock, find, blockedMs, firstReady })
   return new ClusterLags({ ...common, local })
 }
 

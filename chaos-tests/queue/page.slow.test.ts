@@ -13,6 +13,26 @@ describe('docs/build/queue.md', () => {
     await checkExample(nodes.bootstrap)
   })
 
+  it('the commands select the jobs of one key', async () => {
+    await using nodes = await startCluster({ nodes: 1 })
+    await using q = new QueueFixture(nodes.bootstrap)
+    for (const key of 'abaca') await q.jobs.add(key, { key })
+    const described = async (...flags: string[]) =>
+      JSON.parse(await q.cli('describe', '-o', 'json', ...flags))
+    assert.deepEqual((await described()).keys[0], { key: 'a', waiting: 3, retrying: 0, running: 0 })
+    const worker = await q.jobs.work({}, () => Promise.reject(new Reject('no')))
+    await q.jobs.drained()
+    await worker.close()
+    assert.match((await q.run('queue', 'replay', q.name, '--key', 'a')).stderr, /replayed 3 /)
+    assert.match((await q.run('queue', 'discard', q.name, '--key', 'c')).stderr, /discarded 1 /)
+    assert.deepEqual(
+      (await q.dead()).map(({ key }) => key),
+      ['b'],
+    )
+    const { waiting, deadLetters } = await described('--key', 'a')
+    assert.deepEqual([waiting, deadLetters], [3, 0])
+  })
+
   it('one slot serves three nodes, with retries and dead letters', async () => {
     await using nodes = await startCluster({ nodes: 3 })
     await using q = new QueueFixture(nodes.brokers.join(','), { partitions: 3 })

@@ -600,6 +600,8 @@ function backlogTests(): void {
       const records = jobs.map((job) => ({ key: Buffer.from(job), value: Buffer.from(job) }))
       await new Producer(q.client.cluster, { compression }).send(q.name, records)
       const sizes: number[] = []
+      // A small response is a view of Node's buffer pool.
+      const poolBytes = Buffer.from('a').buffer.byteLength
       const codec = {
         ...string,
         decode(bytes: Buffer) {
@@ -611,7 +613,7 @@ function backlogTests(): void {
       await taker.work({ onCompleted: q.onCompleted }, () => {})
       await q.untilCompleted(50)
       assert.deepEqual(q.completed.slice(0, 50), jobs.slice(0, 50))
-      assert.ok(Math.max(...sizes) <= 65_536, `a job came in ${Math.max(...sizes)} bytes`)
+      assert.ok(Math.max(...sizes) <= poolBytes, `a job came in ${Math.max(...sizes)} bytes`)
     })
   }
 }

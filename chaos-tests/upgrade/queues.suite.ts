@@ -5,7 +5,7 @@ import { ADD } from '../../base/wire/messages/1000-queue-jobs.ts'
 import { BLANK, performAll } from '../../libraries/client/admin/job-operations.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { connect, string, topic } from '../../libraries/client/client.ts'
-import { queue, Reject } from '../../libraries/queue/queue.ts'
+import { queue, Reject, RetryAfter } from '../../libraries/queue/queue.ts'
 import { certifiedLinks } from '../../proto/testing/certificates.ts'
 import { runCommand } from '../../tools/rig/command.ts'
 import { RELEASES } from '../../tools/rig/releases.ts'
@@ -95,5 +95,56 @@ describe('chaos-tests/upgrade: queues', () => {
     await claimed.drained()
     assert.deepEqual(runs, ['waiting', 'new', 'failed'])
     await until('the letter is deleted', async () => (await startOf(letters.topic)) === 1, WAIT)
+  })
+
+  it(`rolls keyed jobs back to ${RELEASE.name} until it is finalized`, async function () {
+    this.timeout('10m')
+    const program = await orSkip(this, prepareRelease(RELEASE.commit))
+    const group = await ServerGroup.start({
+      peer: 'odradek',
+      count: 1,
+      program,
+      properties: QUICK_SETTINGS,
+    })
+    await using _group = { [Symbol.asyncDispose]: () => group.remove() }
+    await using jobs = queue('hooks', string, { brokers: group.bootstrap, partitions: 1, ...quiet })
+    const runs: string[] = []
+    let count = 0
+    /** The jobs of one key wait, between the finished ones of another. */
+    const runOthers = async () => {
+      const add = (at: number) => jobs.add(`${count++}`, { key: at % 2 === 0 ? 'down' : 'up' })
+      await Promise.all(Array.from({ length: 200 }, (_, at) => add(at)))
+      await using _worker = await jobs.work({ ordering: 'key' }, (job, { key }) => {
+        if (key === 'down') throw new RetryAfter(200)
+        runs.push(job)
+      })
+      await until('the other key is done', () => runs.length >= count / 2, WAIT)
+    }
+    const restartWith = async (next: string | undefined) => {
+      await group.stop()
+      group.nodes[0]!.options.program = next
+      await group.start()
+    }
+    for (const next of [undefined, program, undefined]) {
+      await runOthers()
+      await restartWith(next)
+    }
+    await assert.rejects(
+      jobs.work({ concurrencyPerKey: 2 }, () => {}),
+      /cluster finalize/,
+    )
+    await assert.rejects(jobs.discard({ key: 'up' }), /cluster finalize/)
+    await runOthers()
+    const { code, output } = await runCommand(['cluster', 'finalize', '-b', group.bootstrap])
+    assert.equal(code, 0, output)
+    await runOthers()
+    await restartWith(undefined)
+    await jobs.work({ concurrencyPerKey: 2 }, (job) => runs.push(job))
+    await jobs.drained()
+    const all = Array.from({ length: count }, (_, at) => `${at}`)
+    assert.deepEqual(
+      runs,
+      [1, 0].flatMap((odd) => all.filter((job) => Number(job) % 2 === odd)),
+    )
   })
 })

@@ -166,7 +166,7 @@ describe('chaos-tests/upgrade: real processes', function () {
   }
 
   for (const release of PEER_RELEASES) {
-    it(`upgrades from ${release.name}, finalizes, rolls back and repeats`, async function () {
+    it(`upgrades from ${release.name}, rolls back, repeats and finalizes`, async function () {
       const { group, program, services, contents } = await start(this, release)
       const { bootstrap, nodes } = group
       await using traffic = await startTraffic(bootstrap)
@@ -184,9 +184,11 @@ describe('chaos-tests/upgrade: real processes', function () {
           await expectUploads(services[at]!, `tiered-${round}-${at}`)
           await expectServices(services[at]!)
         }
-        const { code, output } = await runCommand(['cluster', 'finalize', '-b', bootstrap])
-        assert.equal(code, 0, output)
       }
+      const { code, output } = await runCommand(['cluster', 'finalize', '-b', bootstrap])
+      assert.equal(code, 0, output)
+      await traffic.expectProgress()
+      assert.deepEqual(await runJobs(bootstrap, ['final'], ['waiting']), ['waiting', 'final'])
       await traffic.check()
       await expectRestore(services[0]!)
       await expectFirstUser(bootstrap, release.format)

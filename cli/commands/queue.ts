@@ -8,8 +8,10 @@ import { groupsOfNode, readShareGroup } from '../../libraries/client/admin/group
 import { startOffsetsOf, untilApplied } from '../../libraries/client/admin/queue-settings.ts'
 import {
   countJobs,
+  countJobsOfKey,
   expectDefaultGroup,
   isQueuePaused,
+  longestBacklogs,
   pauseQueue,
 } from '../../libraries/client/admin/queues.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
@@ -29,12 +31,14 @@ import { type Format, isText, printResult, printRows, printStatus } from '../out
 interface QueueOptions extends SharedOptions {
   readonly group?: string
   readonly deadLetter?: string
+  readonly key?: string
   readonly limit?: string
   readonly allowUnverified?: boolean
   readonly allGroups?: boolean
 }
 
 const CELL_LENGTH_MAX = 60
+const LONGEST_KEYS = 10
 
 export function addQueueCommands(program: Command): void {
   const queue = program
@@ -46,10 +50,9 @@ export function addQueueCommands(program: Command): void {
       'Share group of the workers (default: the name of the queue)',
     )
   const forOne = (name: string, description: string) =>
-    forGroup(name, description).option(
-      '--dead-letter <topic>',
-      "Dead-letter topic (default: the group's, or dlq.QUEUE)",
-    )
+    forGroup(name, description)
+      .option('--dead-letter <topic>', "Dead-letter topic (default: the group's, or dlq.QUEUE)")
+      .option('-k, --key <key>', 'Select only the jobs with this key')
   const run = (action: typeof describe) => (name: string, options: QueueOptions) =>
     withCluster(options, (cluster, format) => action(cluster, name, options, format))
   withSharedOptions(
@@ -117,7 +120,14 @@ async function describe(
 ): Promise<void> {
   const { group = queue } = options
   const letters = await deadLettersOf(cluster, queue, options)
+  if (options.key !== undefined)
+    return describeKey(cluster, { queue, group, key: options.key }, letters, format)
   const requests = remoteRequests(cluster)
+  const longest = await longestBacklogs(requests, { queue, group }, LONGEST_KEYS)
+  const keys = longest.keys.map(({ key, ...numbers }) => {
+    const { key: text, keyEncoding } = keyAndValueOf({ key, value: null }, false)
+    return { key: text, keyEncoding, ...numbers }
+  })
   const { partitions, ...counts } = await countJobs(requests, { queue, group })
   const isPaused = await isQueuePaused(requests, { queue, group })
   const members = await membersOf(cluster, group)
@@ -137,6 +147,8 @@ async function describe(
     deadLetterTopic,
     deadLetters,
     partitions,
+    keys,
+    areKeysComplete: longest.isComplete,
   }
   if (!isText(format)) return printResult(all, format, '')
   const deadText = letters === undefined ? '' : `  dead letters ${deadLetters} in ${letters.topic}`
@@ -155,6 +167,40 @@ async function describe(
     ],
     format,
   )
+  if (keys.every(({ key }) => key === null)) return
+  const scope = longest.isComplete ? '' : ', of the jobs that could be read in time'
+  printStatus(`keys with the longest backlogs${scope}`)
+  printRows(
+    keys,
+    [
+      { title: 'KEY', value: (row) => cellOf(format, row.key, row.keyEncoding) },
+      { title: 'WAITING', value: (row) => row.waiting },
+      { title: 'RETRYING', value: (row) => row.retrying },
+      { title: 'RUNNING', value: (row) => row.running },
+    ],
+    format,
+  )
+}
+
+async function describeKey(
+  cluster: Cluster,
+  source: { queue: string; group: string; key: string },
+  letters: DeadLetters | undefined,
+  format: Format,
+): Promise<void> {
+  const counts = await countJobsOfKey(remoteRequests(cluster), source, Buffer.from(source.key))
+  const deadLetters = (await letters?.count()) ?? 0
+  const text =
+    `queue ${source.queue}  group ${source.group}  key ${cellOf(format, source.key)}  ` +
+    `waiting ${counts.waiting}  running ${counts.running}  delayed ${counts.delayed}  ` +
+    `dead letters ${deadLetters}`
+  printResult({ ...source, ...counts, deadLetters }, format, text)
+}
+
+function cellOf(format: Format, text: string | null, encoding?: 'base64'): string {
+  const line = (encoding ? `${encoding}:${text}` : (text ?? '-')).replace(/\p{Cc}+/gu, ' ')
+  const fits = format === 'wide' || line.length <= CELL_LENGTH_MAX
+  return fits ? line : `${line.slice(0, CELL_LENGTH_MAX - 3)}...`
 }
 
 async function dead(
@@ -175,20 +221,15 @@ async function dead(
     error: origin.message,
     ...keyAndValueOf(record, false),
   }))
-  const cell = (text: string | null, encoding?: 'base64') => {
-    const line = (encoding ? `${encoding}:${text}` : (text ?? '-')).replace(/\p{Cc}+/gu, ' ')
-    const fits = format === 'wide' || line.length <= CELL_LENGTH_MAX
-    return fits ? line : `${line.slice(0, CELL_LENGTH_MAX - 3)}...`
-  }
   printRows(
     rows,
     [
       { title: 'JOB', value: (row) => `${queue}-${row.partition}@${row.offset}` },
       { title: 'ATTEMPTS', value: (row) => row.attempts },
       { title: 'FAILED AT', value: (row) => row.failedAt },
-      { title: 'ERROR', value: (row) => cell(row.error) },
-      { title: 'KEY', value: (row) => cell(row.key, row.keyEncoding), isWide: true },
-      { title: 'VALUE', value: (row) => cell(row.value, row.valueEncoding) },
+      { title: 'ERROR', value: (row) => cellOf(format, row.error) },
+      { title: 'KEY', value: (row) => cellOf(format, row.key, row.keyEncoding), isWide: true },
+      { title: 'VALUE', value: (row) => cellOf(format, row.value, row.valueEncoding) },
     ],
     format,
   )

@@ -125,6 +125,20 @@ export const QueueJobs = named('QueueJobs', {
   isPaused: bool(),
 })
 
+export const QueueKeys = named('QueueKeys', {
+  items: list(
+    object({
+      queue: text(),
+      key: nullable(text(), 'Null for the jobs without a key.'),
+      keyEncoding: optional(oneOf(['base64'], 'Present if the key is not UTF-8.')),
+      waiting: int(),
+      retrying: int('The jobs that wait for another attempt.'),
+      running: int(),
+    }),
+  ),
+  isComplete: bool('False without Read on a queue, or if its backlog could not be read in time.'),
+})
+
 /** A record of a dead-letter topic. The other fields come from its `__dlq.errors.*` headers. */
 export const FailedJob = named('FailedJob', {
   record: TopicRecord,

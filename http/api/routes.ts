@@ -46,6 +46,7 @@ import {
   OffsetReset,
   Queue,
   QueueJobs,
+  QueueKeys,
   QueueReplay,
   Replay,
   ReplayPlan,
@@ -576,6 +577,13 @@ const GROUP_ROUTES = {
     summary: "Count the jobs of a share group's queues",
     request: object({ group: groupId }),
     response: QueueJobs,
+  },
+  queueKeys: {
+    method: 'GET',
+    path: 'cluster/queues/{group}/keys',
+    summary: "List the keys with the longest backlogs in a share group's queues",
+    request: object({ group: groupId }),
+    response: QueueKeys,
   },
   pauseQueue: {
     method: 'POST',

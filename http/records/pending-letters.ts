@@ -91,7 +91,8 @@ export class PendingLetters {
           if (offsets.length === countMax) return
           next = raw!.offset + 1
           const isOwn = isLetterOf(originOf(raw!), { queue, group: this.#group })
-          if (isOwn && raw!.offset < end && !progress.has(raw!.offset)) offsets.push(raw!.offset)
+          if (isOwn && raw!.offset < end && !progress.has(raw!.offset, raw!.key))
+            offsets.push(raw!.offset)
         }
       },
     })

@@ -40,6 +40,22 @@ describe('http/records/queue-jobs', () => {
     await expectFailed(0)
   })
 
+  it('lists the longest backlogs, and knows which letters were discarded by key', async () => {
+    const { api } = cluster.nodes[0]!
+    const group = 'hooks'
+    const queues = await startQueues(cluster, group, ['e'])
+    await queues.fail('e', [group], 'small')
+    await queues.fail('e', [group, group], 'large')
+    const { items, isComplete } = await api.call('queueKeys', { group })
+    const rows = items.map(({ queue, key, waiting }) => `${queue} ${key} ${waiting}`)
+    assert.deepEqual([rows, isComplete], [['e large 2', 'e small 1'], true])
+    await (await DeadLetters.of(cluster.client(), 'e', { group, key: 'large' }))!.discard()
+    assert.equal((await api.call('queueJobs', { group })).failed, 1)
+    const { jobs } = await api.call('failedJobs', { topic: 'dlq.e', group })
+    const states = jobs.map(({ record, isReplayed }) => `${record.key!.text} ${isReplayed}`)
+    assert.deepEqual(states.sort(), ['large true', 'large true', 'small false'])
+  })
+
   it('discards and replays only the previewed jobs, in order', async () => {
     const { api } = cluster.nodes[0]!
     const group = 'mailers'
@@ -57,7 +73,7 @@ describe('http/records/queue-jobs', () => {
     await queues.fail('d', [group])
     await api.call('discardJobs', { group, topic: 'dlq.c', plan: discard.plan })
     assert.equal(await failed(), 2 + 31)
-    for (let { plan } = replay; plan !== undefined; ) {
+    for (let { plan } = replay; plan !== undefined;) {
       plan = (await api.call('replayQueue', { group, plan })).rest
     }
     assert.deepEqual(

@@ -1,6 +1,7 @@
 /** Counts the jobs of a share group's queues, pauses them, and discards their failed jobs. */
 
-import { countJobs, pauseQueue } from '../../libraries/client/admin/queues.ts'
+import { countJobs, longestBacklogs, pauseQueue } from '../../libraries/client/admin/queues.ts'
+import { keyAndValueOf } from '../../libraries/client/record-json.ts'
 import type { LetterRange } from '../api/groups.ts'
 import { adminRequests } from '../cluster/admin-requests.ts'
 import { isPaused } from '../cluster/group-queries.ts'
@@ -9,6 +10,8 @@ import { expectPermission, planOutdated } from '../server/errors.ts'
 import type { Handlers } from '../server/handlers.ts'
 import { lettersCommand, lettersText, PendingLetters, totalOf } from './pending-letters.ts'
 import type { RecordReader } from './record-reader.ts'
+
+const LONGEST_KEYS = 20
 
 export const queueJobHandlers = (reader: RecordReader): Handlers => ({
   async queueJobs({ group }, context) {
@@ -25,6 +28,20 @@ export const queueJobHandlers = (reader: RecordReader): Handlers => ({
     const ranges = await letters.ranges()
     const failed = ranges && totalOf(await letters.count(ranges))
     return { ...sums, failed, isPaused: isPaused(context.cluster.node, { group, topics }) }
+  },
+
+  async queueKeys({ group }, { cluster }) {
+    const items = []
+    let isComplete = true
+    for (const queue of (await findGroup(cluster, group)).topics) {
+      const longest = await longestBacklogs(adminRequests(cluster), { queue, group }, LONGEST_KEYS)
+      isComplete &&= longest.isComplete
+      for (const { key, ...counts } of longest.keys) {
+        const { value: _, ...text } = keyAndValueOf({ key, value: null }, false)
+        items.push({ queue, ...text, ...counts })
+      }
+    }
+    return { items, isComplete }
   },
 
   async pauseQueue({ group, isPaused, plan, dryRun = false }, { cluster }) {

@@ -36,7 +36,7 @@ export function queueHandlers(reader: RecordReader): Handlers {
       const filter =
         group === undefined ? '' : `header.${HEADER_PREFIX}group = ${JSON.stringify(group)}`
       const { records, end } = await readPage(reader, { ...request, filter }, context)
-      return { jobs: await withReplays(records.map(jobOf), request.topic, context), end }
+      return { jobs: await withReplays(reader, records.map(jobOf), request.topic, context), end }
     },
 
     async replayJobs({ topic, jobs, ...options }, context) {
@@ -121,10 +121,12 @@ function jobOf(record: TopicRecord): FailedJob {
 }
 
 function withReplays(
+  reader: RecordReader,
   jobs: readonly FailedJob[],
   topic: string,
-  { cluster }: ApiContext,
+  context: ApiContext,
 ): Promise<FailedJob[]> {
+  const { cluster } = context
   const reads = new Map<string, Promise<ReplayProgress | HttpError>>()
   const withReplay = async (job: FailedJob) => {
     const { group, source, record } = job
@@ -139,7 +141,13 @@ function withReplays(
     if (!reads.has(key)) reads.set(key, settled(marks.read()))
     const progress = await reads.get(key)!
     if (progress instanceof HttpError) return job
-    return { ...job, isReplayed: progress.has(Number(record.offset)) }
+    const isReplayed = progress.has(Number(record.offset), null)
+    if (isReplayed || !progress.hasKeys) return { ...job, isReplayed }
+    // A listed record has only the decoded beginning of its key.
+    const { partition, offset } = record
+    const found = await settled(reader.readOne({ topic, partition, offset }, context, 'raw'))
+    if (found instanceof HttpError) return job
+    return { ...job, isReplayed: progress.has(Number(offset), found.match.raw!.key) }
   }
   return Promise.all(jobs.map(withReplay))
 }

@@ -83,7 +83,7 @@ async function replay(
   const marks = new ReplayMarks(adminRequests(context.cluster), address, { topic, group })
   const progress = await marks.read()
   const letterOffset = Number(address.offset)
-  if (progress.has(letterOffset)) return { target: null, isSkipped: true, error: null }
+  if (progress.has(letterOffset, letter.key)) return { target: null, isSkipped: true, error: null }
   await origins.expectGenuine(origin)
   expectStorable(context, marks, progress.with(letterOffset))
   const queue: QueueAccess = {

@@ -39,9 +39,9 @@ export async function startQueues(cluster: ApiCluster, group: string, queues: re
   const consumer = new Fetcher(client, { startAt: 'earliest' })
   return {
     /** Adds and fails one job for each group name. The value of a job is its offset. */
-    async fail(topic: string, failedIn: readonly string[]): Promise<void> {
+    async fail(topic: string, failedIn: readonly string[], keyText = 'key'): Promise<void> {
       const offset = await consumer.offset(topic, 0, 'latest')
-      const key = Buffer.from('key')
+      const key = Buffer.from(keyText)
       await producer.send(
         topic,
         failedIn.map((_, at) => ({ key, value: Buffer.from(`${offset + at}`) })),

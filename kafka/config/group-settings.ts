@@ -86,13 +86,24 @@ export const GROUP_SETTINGS: readonly Setting[] = [
   ).is('With `read_committed`, the records of open and aborted transactions are not delivered.', {
     kafkaDefault: 'read_uncommitted',
   }),
+  int('share.key.concurrency', 0, atLeast(0), CLUSTER).is(
+    'The maximum number of records with the same key in a partition that have been delivered ' +
+      'and are not finished, or 0 for no limit. `share.ordering=key` makes it 1.',
+  ),
+  int('share.key.rate.limit.interval.ms', 1000, atLeast(1), CLUSTER).is(
+    'The interval to which `share.key.rate.limit.records` applies.',
+  ),
+  int('share.key.rate.limit.records', 0, atLeast(0), CLUSTER).is(
+    'The maximum number of records with the same key in a partition that all members together ' +
+      'receive in any interval of `share.key.rate.limit.interval.ms`, or 0 for no limit.',
+  ),
   text('share.ordering', 'none', oneOf('none', 'key'), CLUSTER).is(
     'With `key`, a record is not delivered while an earlier record with the same key in its ' +
       'partition is unfinished.',
   ),
   int('share.partition.max.record.locks', 2000, atLeast(100), CLUSTER).is(
     'The maximum number of unfinished records that a share group has in flight per partition. ' +
-      'Records that wait for a retry, or that `share.ordering` withholds, do not count.',
+      'Records that wait for a retry, or for a turn of their key, do not count.',
     { synonyms: ['group.share.partition.max.record.locks'] },
   ),
   bool('share.paused', false, null, CLUSTER).is(

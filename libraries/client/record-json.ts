@@ -16,7 +16,7 @@ export function jsonOf(record: ConsumedRecord, isAllBase64: boolean): object {
   }
 }
 
-export function keyAndValueOf(record: ConsumedRecord, isAllBase64: boolean) {
+export function keyAndValueOf(record: Pick<ConsumedRecord, 'key' | 'value'>, isAllBase64: boolean) {
   const [key, keyEncoding] = encode(record.key, isAllBase64)
   const [value, valueEncoding] = encode(record.value, isAllBase64)
   return {

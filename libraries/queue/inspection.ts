@@ -2,10 +2,16 @@
 import { UserError } from '../../base/errors.ts'
 import { checkOptionNames } from '../../base/option-names.ts'
 import { ID_HEADER } from '../../base/wire/messages/1000-queue-jobs.ts'
-import { DeadLetters, decodeFailed, replayDeadLetters } from '../client/admin/dead-letters.ts'
+import {
+  DeadLetters,
+  decodeFailed,
+  keyOf,
+  replayDeadLetters,
+} from '../client/admin/dead-letters.ts'
 import { type QueueGroup, untilApplied } from '../client/admin/queue-settings.ts'
 import {
   countJobs,
+  countJobsOfKey,
   describeJobs,
   expectDefaultGroup,
   isQueuePaused,
@@ -25,13 +31,14 @@ import type {
   GroupOptions,
   Handler,
   JobCounts,
+  KeyFilter,
   Limit,
   Schedule,
 } from './job.ts'
 
 const POLL_MS = 50
 const LISTED_DEFAULT = 100
-const OF_LETTERS = { group: true, deadLetter: true } as const
+const OF_LETTERS = { group: true, deadLetter: true, key: true } as const
 
 export class Inspection {
   readonly #cluster: Cluster
@@ -75,9 +82,12 @@ export class Inspection {
     return isQueuePaused(this.#requests, this.#source)
   }
 
-  async counts(options: DeadLetterOptions): Promise<JobCounts> {
+  async counts(options: DeadLetterOptions & KeyFilter): Promise<JobCounts> {
     checkOptionNames('counts()', options, OF_LETTERS)
-    const { waiting, delayed, running } = await countJobs(this.#requests, this.#source)
+    const key = keyOf(options)
+    const { waiting, delayed, running } = await (key === undefined
+      ? countJobs(this.#requests, this.#source)
+      : countJobsOfKey(this.#requests, this.#source, key))
     const failed = (await (await this.#letters(options))?.count()) ?? 0
     return { waiting, delayed, running, failed }
   }
@@ -109,7 +119,7 @@ export class Inspection {
   }
 
   async deadLetters<T>(
-    options: DeadLetterOptions & Limit,
+    options: DeadLetterOptions & KeyFilter & Limit,
     codec: Codec<T>,
   ): Promise<FailedJob<T>[]> {
     checkOptionNames('deadLetters()', options, { ...OF_LETTERS, limit: true })
@@ -149,13 +159,13 @@ export class Inspection {
     })
   }
 
-  async discard(options: DeadLetterOptions & Limit): Promise<number> {
+  async discard(options: DeadLetterOptions & KeyFilter & Limit): Promise<number> {
     checkOptionNames('discard()', options, { ...OF_LETTERS, limit: true })
     const limit = options.limit === undefined ? undefined : between('limit', options.limit, 1)
     return (await (await this.#letters(options))?.discard(limit)) ?? 0
   }
 
-  #letters(options: DeadLetterOptions): Promise<DeadLetters | undefined> {
+  #letters(options: DeadLetterOptions & KeyFilter): Promise<DeadLetters | undefined> {
     return DeadLetters.of(this.#cluster, this.#source.queue, options)
   }
 }

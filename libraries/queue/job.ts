@@ -33,15 +33,15 @@ export interface Queue<T> {
   pause(options?: GroupOptions): Promise<void>
   resume(options?: GroupOptions): Promise<void>
   isPaused(options?: GroupOptions): Promise<boolean>
-  counts(options?: DeadLetterOptions): Promise<JobCounts>
+  counts(options?: DeadLetterOptions & KeyFilter): Promise<JobCounts>
   /** Resolves when no job is waiting, delayed or running, and rejects after the timeout. */
   drained(options?: DrainOptions): Promise<void>
   /** Returns the failed jobs that have been neither replayed nor discarded, oldest first. */
-  deadLetters(options?: DeadLetterOptions & Limit): Promise<FailedJob<T>[]>
+  deadLetters(options?: DeadLetterOptions & KeyFilter & Limit): Promise<FailedJob<T>[]>
   /** Adds the failed jobs to the queue again, or passes them to `handler`. */
   replay(options?: ReplayOptions<Handler<T>>): Promise<ReplayResult>
   /** Removes failed jobs from the list without running them, and resolves with their number. */
-  discard(options?: DeadLetterOptions & Limit): Promise<number>
+  discard(options?: DeadLetterOptions & KeyFilter & Limit): Promise<number>
   /** Closes the queue's workers, waits for the jobs that are being added, and disconnects. */
   close(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
@@ -100,6 +100,11 @@ export interface DeadLetterOptions extends GroupOptions {
   readonly deadLetter?: string | undefined
 }
 
+export interface KeyFilter {
+  /** Selects only the jobs with this key. */
+  readonly key?: string | undefined
+}
+
 export interface Limit {
   /** Default: 100 for `deadLetters`, and all for `discard`. */
   readonly limit?: number | undefined
@@ -149,10 +154,19 @@ export interface JobContext extends JobId {
 /** Returning completes the job. Throwing `Reject` fails it, and any other error retries it. */
 export type Handler<T> = (job: T, context: JobContext) => unknown
 
+export interface RateLimit {
+  readonly max: number
+  readonly per: Duration
+  /** Whether the limit applies to each key, instead of to the whole queue. Default: false. */
+  readonly perKey?: boolean | undefined
+}
+
 /** The broker enforces some of these options. If one of those is omitted, it keeps its value. */
 export interface WorkOptions<T = unknown> {
   /** How many jobs the worker runs at the same time. Default: 1. */
   readonly concurrency?: number | undefined
+  /** The most jobs of one key that run or await a retry, or false for any. Odradek only. */
+  readonly concurrencyPerKey?: number | false | undefined
   /** How often a job is attempted, from 1 to 25. Default: 5. */
   readonly attempts?: number | undefined
   /** The wait before the second attempt, which doubles with each further one. Default: 1 s. */
@@ -164,7 +178,7 @@ export interface WorkOptions<T = unknown> {
   /** How long an attempt may take before it is aborted and fails. Default: no limit. */
   readonly timeout?: Duration | undefined
   /** The most attempts that all workers start in any interval, or false for none. Odradek only. */
-  readonly rateLimit?: { readonly max: number; readonly per: Duration } | false | undefined
+  readonly rateLimit?: RateLimit | false | undefined
   /** The topic for jobs that fail for good, or false for none. Default: `dlq.QUEUE`. */
   readonly deadLetter?: string | false | undefined
   /** The share group. Each group receives every job. Default: the name of the queue. */

@@ -16,6 +16,9 @@ export const ORDERING = 'share.ordering'
 export const DELAY = 'share.delivery.delay.ms'
 export const RATE = 'share.rate.limit.records'
 export const RATE_INTERVAL = 'share.rate.limit.interval.ms'
+export const KEY_CONCURRENCY = 'share.key.concurrency'
+export const KEY_RATE = 'share.key.rate.limit.records'
+export const KEY_RATE_INTERVAL = 'share.key.rate.limit.interval.ms'
 
 type Kept = Exclude<GroupOption, 'deadLetter'>
 
@@ -26,19 +29,24 @@ const FIELDS = {
   ordering: 'ordering',
   delay: 'delayMs',
   rateLimit: 'rateLimit',
+  'rateLimit.perKey': 'keyRateLimit',
+  concurrencyPerKey: 'concurrencyPerKey',
 } as const satisfies Record<Kept, keyof GroupPlan>
 
 /** `stored` has only the settings that have been set for this queue. */
 function valuesIn(stored: QueueSettings): Partial<Record<Kept, unknown>> {
   const number = (name: string) => (stored.has(name) ? Number(stored.get(name)) : undefined)
-  const max = number(RATE)
+  const rate = (max: string, per: string) =>
+    number(max) ? { max: number(max), perMs: number(per) } : undefined
   return {
     attempts: number(DELIVERY_LIMIT),
     backoff: number(BACKOFF),
     maxBackoff: number(BACKOFF_MAX),
     ordering: stored.get(ORDERING)?.toLowerCase(),
     delay: number(DELAY),
-    rateLimit: max ? { max, perMs: number(RATE_INTERVAL) } : undefined,
+    rateLimit: rate(RATE, RATE_INTERVAL),
+    'rateLimit.perKey': rate(KEY_RATE, KEY_RATE_INTERVAL),
+    concurrencyPerKey: number(KEY_CONCURRENCY) || undefined,
   }
 }
 

@@ -4,7 +4,7 @@ import { checkOptionNames, type OptionNames } from '../../base/option-names.ts'
 import { DELAY_MS_MAX, ID_LENGTH_MAX } from '../../base/wire/messages/1000-queue-jobs.ts'
 import { durationMs } from '../client/options/duration.ts'
 import { LIBRARY_OPTIONS } from '../client/options/host.ts'
-import { between, text, wholeMs } from '../client/options/values.ts'
+import { between, checkFlags, text, wholeMs } from '../client/options/values.ts'
 import { checkTopicName } from '../client/topics/topic.ts'
 import { TIMEOUT_HEADER } from './context.ts'
 import type {
@@ -29,6 +29,11 @@ export interface Terms {
   readonly runAtMs: number
 }
 
+interface Rate {
+  readonly max: number
+  readonly perMs: number
+}
+
 /** The options of a worker that concern its share group, with defaults applied. */
 export interface GroupPlan {
   readonly topic: string
@@ -37,7 +42,10 @@ export interface GroupPlan {
   readonly backoffMs: number
   readonly maxBackoffMs: number
   readonly deadLetter: string | undefined
-  readonly rateLimit: { readonly max: number; readonly perMs: number } | undefined
+  readonly rateLimit: Rate | undefined
+  readonly keyRateLimit: Rate | undefined
+  /** A limit of 1 is `ordering` instead. */
+  readonly concurrencyPerKey: number | undefined
   readonly ordering: 'none' | 'key'
   readonly delayMs: number
   readonly lockMs: number | undefined
@@ -50,9 +58,10 @@ const GROUP_OPTIONS = [
   'deadLetter',
   'rateLimit',
   'ordering',
+  'concurrencyPerKey',
   'delay',
 ] as const
-export type GroupOption = (typeof GROUP_OPTIONS)[number]
+export type GroupOption = (typeof GROUP_OPTIONS)[number] | 'rateLimit.perKey'
 
 export interface Plan<T> extends GroupPlan {
   /** The options that were left out, which follow the queue's settings, the broker and the ACLs. */
@@ -89,6 +98,7 @@ const SCHEDULE_OPTIONS: OptionNames<ScheduleOptions> = {
 }
 const WORK_OPTIONS: OptionNames<WorkOptions> = {
   concurrency: true,
+  concurrencyPerKey: true,
   attempts: true,
   backoff: true,
   maxBackoff: true,
@@ -187,21 +197,16 @@ export function planOf<T>(topic: string, options: WorkOptions<T>, handler: Handl
     throw new UserError('work() needs options and a handler, as in work({}, (job) => ...)')
   }
   checkOptionNames('work()', options, WORK_OPTIONS)
-  const {
-    group = topic,
-    ordering = 'none',
-    lockDuration,
-    onCompleted,
-    jitter = 0,
-    timeout,
-  } = options
+  const { group = topic, lockDuration, onCompleted, jitter = 0, timeout } = options
   const deadLetter = options.deadLetter === false ? undefined : options.deadLetter
   checkTopicName(group)
   if (deadLetter !== undefined) checkTopicName(deadLetter)
   if (deadLetter === topic) throw new UserError(`queue ${topic} cannot be its own deadLetter topic`)
-  if (ordering !== 'none' && ordering !== 'key') {
-    throw new UserError(`ordering must be 'none' or 'key', not '${ordering}'`)
-  }
+  const keyLimit = keyLimitOf(options)
+  const rate = rateLimitOf(options.rateLimit)
+  const isRateOfKey =
+    rate !== undefined && (options.rateLimit as { perKey?: boolean }).perKey === true
+  const given = { ...options, ordering: keyLimit.ordering }
   if (onCompleted !== undefined && typeof onCompleted !== 'function') {
     throw new UserError(`onCompleted must be a function, not ${String(onCompleted)}`)
   }
@@ -218,14 +223,17 @@ export function planOf<T>(topic: string, options: WorkOptions<T>, handler: Handl
     topic,
     group,
     deadLetter,
-    ordering,
+    ordering: keyLimit.ordering ?? 'none',
+    concurrencyPerKey: keyLimit.concurrencyPerKey,
     handler,
     onCompleted,
     jitter,
-    isDefault: Object.fromEntries(
-      GROUP_OPTIONS.map((name) => [name, options[name] === undefined]),
-    ) as Plan<T>['isDefault'],
-    rateLimit: rateLimitOf(options.rateLimit),
+    isDefault: Object.fromEntries([
+      ...GROUP_OPTIONS.map((name) => [name, given[name] === undefined]),
+      ['rateLimit.perKey', options.rateLimit === undefined],
+    ]) as Plan<T>['isDefault'],
+    rateLimit: isRateOfKey ? undefined : rate,
+    keyRateLimit: isRateOfKey ? rate : undefined,
     timeoutMs: timeout === undefined ? undefined : wholeMs('timeout', timeout, 1),
     concurrency: between('concurrency', options.concurrency ?? 1, 1, CONCURRENCY_MAX),
     attempts: between('attempts', options.attempts ?? 5, 1, ATTEMPTS_MAX),
@@ -237,10 +245,32 @@ export function planOf<T>(topic: string, options: WorkOptions<T>, handler: Handl
   }
 }
 
-function rateLimitOf(limit: WorkOptions['rateLimit']): GroupPlan['rateLimit'] {
+/** `concurrencyPerKey` decides the ordering too, which is its case of 1. */
+function keyLimitOf({
+  ordering,
+  concurrencyPerKey,
+}: Pick<WorkOptions, 'ordering' | 'concurrencyPerKey'>) {
+  if (ordering !== undefined && ordering !== 'none' && ordering !== 'key') {
+    throw new UserError(`ordering must be 'none' or 'key', not '${ordering}'`)
+  }
+  if (concurrencyPerKey === undefined) return { ordering, concurrencyPerKey }
+  const limit =
+    concurrencyPerKey === false
+      ? 0
+      : between('concurrencyPerKey', concurrencyPerKey, 1, CONCURRENCY_MAX)
+  const implied = limit === 1 ? ('key' as const) : ('none' as const)
+  if (implied === (ordering ?? implied))
+    return { ordering: implied, concurrencyPerKey: limit > 1 ? limit : undefined }
+  throw new UserError(
+    `ordering '${ordering}' contradicts concurrencyPerKey ${concurrencyPerKey}; pass only one`,
+  )
+}
+
+function rateLimitOf(limit: WorkOptions['rateLimit']): Rate | undefined {
   if (limit === undefined || limit === false) return undefined
   checkObject('rateLimit', limit, "{ max: 100, per: '1s' }")
-  checkOptionNames('rateLimit', limit, { max: true, per: true })
+  checkOptionNames('rateLimit', limit, { max: true, per: true, perKey: true })
+  checkFlags(limit, 'perKey')
   return {
     max: between('rateLimit.max', limit.max, 1),
     perMs: wholeMs('rateLimit.per', limit.per, 1),

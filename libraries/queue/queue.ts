@@ -35,6 +35,7 @@ import type {
   GroupOptions,
   Handler,
   JobCounts,
+  KeyFilter,
   Limit,
   Queue,
   QueueOptions,
@@ -75,8 +76,10 @@ export type {
   JobContext,
   JobCounts,
   JobId,
+  KeyFilter,
   Queue,
   QueueOptions,
+  RateLimit,
   Schedule,
   ScheduleOptions,
   Worker,
@@ -179,7 +182,7 @@ class TopicQueue<T> implements Queue<T> {
     return this.#inspect(options, (one) => one.isPaused(options))
   }
 
-  counts(options: DeadLetterOptions = {}): Promise<JobCounts> {
+  counts(options: DeadLetterOptions & KeyFilter = {}): Promise<JobCounts> {
     return this.#inspect(options, (one) => one.counts(options))
   }
 
@@ -187,7 +190,7 @@ class TopicQueue<T> implements Queue<T> {
     return this.#inspect(options, (one) => one.drained(options))
   }
 
-  deadLetters(options: DeadLetterOptions & Limit = {}): Promise<FailedJob<T>[]> {
+  deadLetters(options: DeadLetterOptions & KeyFilter & Limit = {}): Promise<FailedJob<T>[]> {
     return this.#inspect(options, (one) => one.deadLetters(options, this.#codec))
   }
 
@@ -195,7 +198,7 @@ class TopicQueue<T> implements Queue<T> {
     return this.#inspect(options, (one) => one.replay(options, this.#codec))
   }
 
-  discard(options: DeadLetterOptions & Limit = {}): Promise<number> {
+  discard(options: DeadLetterOptions & KeyFilter & Limit = {}): Promise<number> {
     return this.#inspect(options, (one) => one.discard(options))
   }
 

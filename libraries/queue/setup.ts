@@ -13,7 +13,6 @@ import {
   UNSUPPORTED_VERSION,
 } from '../../base/wire/errors.ts'
 import { metadata } from '../../base/wire/messages/03-metadata.ts'
-import { apiVersions } from '../../base/wire/messages/18-api-versions.ts'
 import { shareFetch } from '../../base/wire/messages/78-share-fetch.ts'
 import { queueJobs } from '../../base/wire/messages/1000-queue-jobs.ts'
 import { SHARE_TOPICS, topicOverridesOf } from '../../base/wire/queue/share-topics.ts'
@@ -23,6 +22,7 @@ import {
   DEAD_LETTER_TOPIC,
   DELIVERY_LIMIT,
   declareQueue,
+  featureLevelOf,
   type QueueSettings,
   readQueueSettings,
   sharingOf,
@@ -39,7 +39,7 @@ import {
   writeConfigs,
 } from '../client/admin/setup.ts'
 import type { Cluster } from '../client/cluster.ts'
-import { check, contextOf, hasCode } from '../client/errors.ts'
+import { contextOf, hasCode } from '../client/errors.ts'
 import type { Log } from '../client/observe/log.ts'
 import { INT_MAX } from '../client/options/values.ts'
 import { messageOf } from './error-messages.ts'
@@ -47,6 +47,9 @@ import {
   BACKOFF,
   BACKOFF_MAX,
   DELAY,
+  KEY_CONCURRENCY,
+  KEY_RATE,
+  KEY_RATE_INTERVAL,
   logDifferences,
   ORDERING,
   RATE,
@@ -213,7 +216,9 @@ async function storedOf(
   // Where workers count the attempts, the limit is higher than their number.
   const isLimitExact = hasDeadLetters && current.has(SPARE)
   const isKept = (name: string) =>
-    name === RATE_INTERVAL || (isSet(name) && (name !== DELIVERY_LIMIT || isLimitExact))
+    name === RATE_INTERVAL ||
+    name === KEY_RATE_INTERVAL ||
+    (isSet(name) && (name !== DELIVERY_LIMIT || isLimitExact))
   const isIgnored = (name: string) => name === DEAD_LETTER_TOPIC && !hasDeadLetters
   return new Map([...current].filter(([name]) => isKept(name) && !isIgnored(name)))
 }
@@ -235,7 +240,8 @@ async function findGroup(cluster: Cluster, { topic, group }: GroupPlan): Promise
   }
   // Kafka 4.4 has the setting too, but archives a job whose dead letter it cannot write.
   const isOdradek = current.has(BACKOFF)
-  const hasDeadLetters = isOdradek && (await shareVersion(cluster)) >= DEAD_LETTERS_LEVEL
+  const hasDeadLetters =
+    isOdradek && ((await featureLevelOf(cluster, 'share.version')) ?? 0) >= DEAD_LETTERS_LEVEL
   const sharing = await sharingOf(requests, source, current)
   const isJoining = sharing === 'joining' && current.has(SHARE_TOPICS)
   return {
@@ -325,15 +331,8 @@ async function withLimit<T>(
   )
 }
 
-async function shareVersion(cluster: Cluster): Promise<number> {
-  const software = { clientSoftwareName: 'odradek-queue', clientSoftwareVersion: '0' }
-  const { errorCode, finalizedFeatures } = await cluster.askAny(apiVersions, () => software)
-  check(errorCode, 'feature levels')
-  return finalizedFeatures.find(({ name }) => name === 'share.version')?.maxVersionLevel ?? 0
-}
-
 function settingsOf<T>(plan: Plan<T>, support: BrokerSupport, current: QueueSettings): Configs {
-  const { deadLetter, rateLimit } = plan
+  const { deadLetter, rateLimit, keyRateLimit } = plan
   const settings: Record<string, string> = {
     // Kafka's default would skip the jobs that were added before the first worker started.
     'share.auto.offset.reset': 'earliest',
@@ -352,11 +351,17 @@ function settingsOf<T>(plan: Plan<T>, support: BrokerSupport, current: QueueSett
     if (deadLetter !== undefined) settings['errors.deadletterqueue.copy.record.enable'] = 'true'
   }
   if (rateLimit !== undefined) settings[RATE_INTERVAL] = `${rateLimit.perMs}`
+  if (keyRateLimit !== undefined) settings[KEY_RATE_INTERVAL] = `${keyRateLimit.perMs}`
   for (const [option, setting, value, unset] of [
     ['ordering', ORDERING, plan.ordering, 'none'],
     ['delay', DELAY, `${plan.delayMs}`, '0'],
     ['rateLimit', RATE, `${rateLimit?.max ?? 0}`, '0'],
+    ['concurrencyPerKey', KEY_CONCURRENCY, `${plan.concurrencyPerKey ?? 0}`, '0'],
+    ['rateLimit.perKey', KEY_RATE, `${keyRateLimit?.max ?? 0}`, '0'],
   ] as const) {
+    // These settings cannot be stored at all before an upgrade is finalized.
+    const isUnused = setting.startsWith('share.key.') && value === unset
+    if (isUnused && current.get(setting) === unset) continue
     if (current.has(setting)) settings[setting] = value
     else if (value !== unset) {
       throw new UserError(`the option ${option} needs Odradek; this broker has no ${setting}`, 1, {

@@ -2,9 +2,11 @@
  * The documents that describe a backup (docs/internals/tier-format.md#backups). The summary is
  * written last and deleted first, so a backup exists exactly as long as its summary does.
  */
+
 import { isMissing, isObjectError } from '../../base/object-store.ts'
 import type { Random } from '../../base/random.ts'
 import type { Backup } from '../../base/wire/messages/backup-results.ts'
+import type { KeyState } from '../../kafka/coordinator/share/key-positions.ts'
 import type { StateBatch } from '../../kafka/coordinator/share/state-batches.ts'
 import type { BackupName, TopicCopy } from '../../kafka/metadata/tier/restores.ts'
 import type { Stamp, Writers } from '../../kafka/metadata/tier/store-claim.ts'
@@ -25,6 +27,7 @@ export interface SavedShare {
   readonly partition: number
   readonly startOffset: number
   readonly batches: readonly StateBatch[]
+  readonly keyStates?: readonly KeyState[]
 }
 
 export interface SavedPartition {

@@ -6,6 +6,7 @@
 import { partitionOf } from '../../base/wire/coordinator-partition.ts'
 import { COORDINATOR_NOT_AVAILABLE, errorName, NONE } from '../../base/wire/errors.ts'
 import { OFFSETS_TOPIC } from '../../kafka/coordinator/group/records.ts'
+import { truncateKeys } from '../../kafka/coordinator/share/key-positions.ts'
 import { INITIALIZE, operation, RESET, WRITE } from '../../kafka/coordinator/share/operations.ts'
 import { CHECKPOINT_GROUP } from '../../kafka/coordinator/share/queue/queue-partition.ts'
 import { truncateBatches } from '../../kafka/coordinator/share/state-batches.ts'
@@ -98,7 +99,11 @@ export async function restorePositions(deps: PositionDeps, topics: readonly Rest
     const initial = await perform(INITIALIZE, { startOffset })
     const stateEpoch = await perform(RESET, { stateEpoch: initial, startOffset })
     const unlocked = batches.map((batch) => ({ ...batch, holder: '' }))
-    await perform(WRITE, { stateEpoch, startOffset, batches: unlocked })
+    const keyStates = (saved.keyStates ?? []).map((keys) => ({
+      ...truncateKeys(keys, endOffset),
+      previousId: 0,
+    }))
+    await perform(WRITE, { stateEpoch, startOffset, batches: unlocked, keyStates })
   }
   const restoreShares = async ({ topicId, shares: saved }: RestoredPositions) => {
     await allOf(saved.map((share) => restoreShare(topicId, share)))

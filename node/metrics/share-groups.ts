@@ -85,14 +85,14 @@ export const SHARE_GROUP_FAMILIES: readonly Family[] = [
     type: 'gauge',
     help:
       'Unfinished records in the in-flight window of a share group, by state: available, ' +
-      'acquired, withheld (waiting for an earlier record with the same key), or archiving ' +
+      'acquired, withheld (waiting for a turn of their key, also to be retried), or archiving ' +
       '(waiting for the dead-letter topic).',
     collect(source, emit) {
       for (const [state, code] of Object.entries(STATES)) {
         sumByTopic(
           source,
           (labels, sum) => emit({ ...labels, state }, sum),
-          (one) => one.inFlight?.count(code) ?? 0,
+          (one) => (code === WITHHELD ? one.state?.withheldCount : one.inFlight?.count(code)) ?? 0,
         )
       }
     },

@@ -89,7 +89,7 @@ export class DeadLetterHold implements RetentionHold {
           if (!known.has(groupId)) known.set(groupId, await this.#progressOf(groupId))
           const progress = known.get(groupId)
           if (progress === undefined) return
-          if (!progress.has(record.offset)) return this.#moveTo(record.offset, origin)
+          if (!progress.has(record.offset, record.key)) return this.#moveTo(record.offset, origin)
         }
         this.#moveTo(batch.lastOffset + 1)
       }

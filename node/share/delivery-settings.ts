@@ -1,8 +1,12 @@
 /** Reads the delivery settings of share groups, and caches them until the metadata changes. */
+import { KEYS_LEVEL } from '../../base/wire/queue/key-id.ts'
+import { SHARE_TOPICS, shareTopicsOf } from '../../base/wire/queue/share-topics.ts'
+import { isQueue } from '../../kafka/config/topic-log-config.ts'
 import { resetDurationMs } from '../../kafka/config/validators.ts'
 import type { ClusterView } from '../../kafka/coordinator/group/cluster-view.ts'
 import type { DeliverySettings } from '../../kafka/coordinator/share/leader/settings.ts'
-import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
+import { levelOfRecords } from '../../kafka/metadata/image/features.ts'
+import { type MetadataImage, overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
 
 /** The level of `share.version` that enables dead-letter topics (KIP-1191). */
 const DEAD_LETTERS_LEVEL = 2
@@ -23,19 +27,30 @@ export function cachedDeliverySettings(
     const key = `${topic}/${groupId}`
     let settings = cache.get(key)
     if (settings === undefined) {
-      settings = deliverySettings(cluster, groupId, topic)
+      settings = deliverySettings(cluster, image(), groupId, topic)
       cache.set(key, settings)
     }
     return settings
   }
 }
 
-function deliverySettings(cluster: ClusterView, groupId: string, topic: string): DeliverySettings {
+function deliverySettings(
+  cluster: ClusterView,
+  image: MetadataImage,
+  groupId: string,
+  topic: string,
+): DeliverySettings {
   const text = (name: string) => cluster.groupSetting(groupId, name, topic)
   const number = (name: string) => Number(text(name))
   const isOn = (name: string) => text(name).toLowerCase() === 'true'
   const reset = text('share.auto.offset.reset')
   const hasDeadLetters = cluster.featureLevel('share.version') >= DEAD_LETTERS_LEVEL
+  const keyConcurrency = text('share.ordering') === 'key' ? 1 : number('share.key.concurrency')
+  const keyRateLimit = number('share.key.rate.limit.records')
+  const declared = shareTopicsOf(cluster.groupSetting(groupId, SHARE_TOPICS))
+  const isOfQueue =
+    isQueue(overridesOf(image, RESOURCE.topic, topic)) &&
+    (groupId === topic || declared.some((one) => one.topic === topic))
   return {
     lockDurationMs: number('share.record.lock.duration.ms'),
     deliveryLimit: number('share.delivery.count.limit'),
@@ -48,7 +63,11 @@ function deliverySettings(cluster: ClusterView, groupId: string, topic: string):
     retryBackoffMs: number('share.retry.backoff.ms'),
     retryBackoffMaxMs: number('share.retry.backoff.max.ms'),
     deliveryDelayMs: number('share.delivery.delay.ms'),
-    isOrderedByKey: text('share.ordering') === 'key',
+    isKeyed: isOfQueue || keyConcurrency > 0 || keyRateLimit > 0,
+    storesPositions: levelOfRecords(image) >= KEYS_LEVEL,
+    keyConcurrency,
+    keyRateLimit,
+    keyRateIntervalMs: number('share.key.rate.limit.interval.ms'),
     isPaused: isOn('share.paused'),
     rateLimit: number('share.rate.limit.records'),
     rateIntervalMs: number('share.rate.limit.interval.ms'),

@@ -29,6 +29,7 @@ import {
   SCHEDULE,
   sizeOf,
 } from '../../base/wire/messages/1000-queue-jobs.ts'
+import { keyIdOf } from '../../base/wire/queue/key-id.ts'
 import { timerGroupOf } from '../../base/wire/queue/share-topics.ts'
 import { isInternalTopic } from '../../base/wire/topic-names.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
@@ -40,6 +41,7 @@ import { effectiveValue, isQueue, topicSetting } from '../../kafka/config/topic-
 import type { ControllerPort } from '../../kafka/control.ts'
 import type { LedPartitions } from '../../kafka/coordinator/share/leader/led-partitions.ts'
 import type { ShareStateClient } from '../../kafka/coordinator/share/operations.ts'
+import { countKey, longestBacklogs } from '../../kafka/coordinator/share/queue/backlog-by-key.ts'
 import { Jobs } from '../../kafka/coordinator/share/queue/jobs.ts'
 import { Progress } from '../../kafka/coordinator/share/queue/progress.ts'
 import {
@@ -234,8 +236,12 @@ export class Queues implements QueuesPort {
     let next = 0
     const results = rejections.map((rejection) => rejection ?? performed[next++]!)
     const jobs = partition?.jobs ?? new Jobs()
-    const counts = countedGroup === null ? {} : await this.#count(replica, jobs, countedGroup)
-    if (counts === undefined) return NO_PROGRESS
+    // Keys are part of the records.
+    const mayList = request.longestKeys > 0 && permissions.allows('read', 'topic', topic)
+    const asked = { ...request, longestKeys: mayList ? request.longestKeys : 0 }
+    const counts =
+      countedGroup === null ? undefined : await this.#count(replica, jobs, countedGroup, asked)
+    if (counts !== undefined && 'message' in counts) return counts
     const listed = request.listsSchedules ? [...jobs.schedules] : []
     const schedules = listed.map(([name, schedule]) => ({ name, ...schedule }))
     return { errorCode: NONE, results, schedules, ...counts }
@@ -248,11 +254,11 @@ export class Queues implements QueuesPort {
     for (const hold of this.#letterHolds.values()) hold.close()
   }
 
-  async #count(replica: Partition, jobs: Jobs, groupId: string) {
+  async #count(replica: Partition, jobs: Jobs, groupId: string, asked: QueueJobsRequest) {
     const { clock, states } = this.#deps
     const key = { groupId, topicId: replica.topicId, partition: replica.index }
     const progress = await Progress.read(states, [key], true)
-    if (progress === undefined) return undefined
+    if (progress === undefined) return NO_PROGRESS
     const groups = this.#claimantsOf(replica.topic)
     const inFlight = progress.countInFlight(clock.nowMs())
     // Stored locks expire only once a leader has loaded them, and their worker may be gone.
@@ -260,12 +266,22 @@ export class Queues implements QueuesPort {
     if (typeof led === 'object') led.load()
     // A job that has just become due must be counted before it is replicated.
     const range = [replica.earliestOffset, replica.logEndOffset] as const
-    return {
-      queued: progress.countUnfinished(...range) - jobs.countControls(progress, ...range),
-      delayed: jobs.index.delayedCount,
+    const unfinished = progress.countUnfinished(...range) + progress.waitingCount
+    const { countedKey, longestKeys } = asked
+    const counts = {
+      queued: unfinished - jobs.countControls(progress, ...range),
+      delayed: countedKey ? jobs.index.countDelayed(keyIdOf(countedKey)) : jobs.index.delayedCount,
       hasOtherGroup: !progress.hasGroups && groups.length > 0 && !groups.includes(groupId),
       ...inFlight,
     }
+    if (countedKey === null && longestKeys <= 0) return counts
+    const source = { clock, replica, progress, led: this.#deps.led.find(key) }
+    const keys = await (countedKey
+      ? countKey(source, countedKey)
+      : longestBacklogs(source, longestKeys))
+    return typeof keys === 'number'
+      ? { errorCode: keys, message: errorName(keys) }
+      : { ...counts, ...keys }
   }
 
   /** Makes sure that every later leader of the partition will look for its delayed jobs. */

@@ -14,6 +14,7 @@ import { FAILOVER_BENCHMARKS } from './cluster/failover.ts'
 import { KEYED_BENCHMARKS } from './cluster/keyed.ts'
 import { manyReplicasBenchmark } from './cluster/many-replicas.ts'
 import { PERF_TOOLS_BENCHMARKS } from './cluster/perf-tools.ts'
+import { QUEUE_BENCHMARKS } from './cluster/queue.ts'
 import type { Benchmark } from './harness/benchmark.ts'
 import { HEADLINE_BENCHMARKS } from './headlines.ts'
 import { controlBenchmark } from './service/control.ts'
@@ -30,6 +31,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   ...DELIVERY_BENCHMARKS,
   ...KEYED_BENCHMARKS,
   ...BULK_BENCHMARKS,
+  ...QUEUE_BENCHMARKS,
   ...FAILOVER_BENCHMARKS,
   { name: 'service-control', run: controlBenchmark },
   { name: 'service-steady', run: steadyServiceBenchmark },

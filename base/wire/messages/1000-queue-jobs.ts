@@ -81,6 +81,9 @@ const request = struct({
   /** The share group whose jobs the response counts. */
   countedGroup: nullableString({ default: null }),
   listsSchedules: bool({ default: false }),
+  /** With `countedGroup`, asks for `keys`: this one, or this many with the most unfinished jobs. */
+  countedKey: nullableBytes({ tag: 0, default: null }),
+  longestKeys: int32({ tag: 1, default: 0 }),
 })
 
 const response = struct({
@@ -102,6 +105,13 @@ const response = struct({
   /** True if the topic is a queue of other groups only, and the counted one has never read it. */
   hasOtherGroup: bool({ default: false }),
   schedules: array({ name: string(), ...timing, nextMs: int64() }),
+  /** Only the topic's readers get the longest keys. With `countedKey`, `delayed` is the key's. */
+  keys: array(
+    { key: nullableBytes(), waiting: int64(), running: int64(), retrying: int64() },
+    { tag: 0 },
+  ),
+  /** True if the numbers in `keys` cover the whole log. */
+  areKeysCounted: bool({ tag: 1, default: false }),
 })
 
 export type QueueJobsRequest = Infer<typeof request>

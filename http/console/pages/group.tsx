@@ -16,7 +16,7 @@ import { Freshness, Loaded, sentence } from '../ui/resource.tsx'
 import { type Column, currentOrder, PagedTable } from '../ui/table.tsx'
 import { Ago, NodeLink, Text, Time, type Tone, TopicLink } from '../ui/text.tsx'
 import { FailedJobsTab } from './failed-jobs.tsx'
-import { PauseButton, QueueTotals } from './queue-jobs.tsx'
+import { KeysTab, PauseButton, QueueTotals } from './queue-jobs.tsx'
 import { ResetOffsets } from './reset-offsets.tsx'
 
 const TREND_POLL_MS = 5000
@@ -25,6 +25,7 @@ const TABS = {
   partitions: ['Partitions', PartitionsTab],
   members: ['Members', MembersTab],
   rebalances: ['Rebalances', RebalancesTab],
+  keys: ['Keys', KeysTab],
   failed: ['Failed jobs', FailedJobsTab],
 } as const
 
@@ -39,7 +40,7 @@ export function GroupPage({ name }: { name: string }) {
   const current = Object.hasOwn(TABS, named) ? (named as keyof typeof TABS) : 'partitions'
   const Tab = TABS[current][1]
   const tabs = Object.entries(TABS)
-    .filter(([path]) => path !== 'failed' || isQueue)
+    .filter(([path]) => isQueue || (path !== 'keys' && path !== 'failed'))
     .map(([path, [label]]) => {
       return { label, href: href(['groups', name, path]), isCurrent: path === current }
     })

@@ -1,9 +1,13 @@
-/** The job counts of a queue, and the dialogs that pause it and discard its failed jobs. */
+/** The job counts and keys of a queue, and the dialogs that pause it and discard failed jobs. */
 import type { GroupDetail } from '../../api/groups.ts'
 import type { ResponseOf } from '../../api/routes.ts'
+import { useResource } from '../api/hooks.ts'
 import { count, lagTime } from '../format.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
-import { Stat, Stats } from '../ui/layout.tsx'
+import { Card, Empty, Stat, Stats } from '../ui/layout.tsx'
+import { Loaded } from '../ui/resource.tsx'
+import { type Column, PagedTable } from '../ui/table.tsx'
+import { Text, TopicLink } from '../ui/text.tsx'
 
 type Jobs = ResponseOf<'queueJobs'>
 
@@ -33,6 +37,57 @@ export function QueueTotals({ group, jobs }: { group: GroupDetail; jobs: Jobs })
       </Stat>
       <Stat label="Workers">{count(group.memberCount)}</Stat>
     </Stats>
+  )
+}
+
+/** Without workers, each request makes the leaders read the backlog. */
+const KEYS_POLL_MS = 15_000
+
+const KEY_COLUMNS: readonly Column<ResponseOf<'queueKeys'>['items'][number]>[] = [
+  {
+    label: 'Key',
+    class: 'wide',
+    cell: ({ key, keyEncoding }) =>
+      key === null ? (
+        <span class="muted">No key</span>
+      ) : (
+        <Text value={keyEncoding ? `${keyEncoding}:${key}` : key} />
+      ),
+  },
+  { label: 'Queue', class: 'minor', cell: ({ queue }) => <TopicLink name={queue} /> },
+  { label: 'Waiting', class: 'number', cell: ({ waiting }) => count(waiting) },
+  { label: 'Retrying', class: 'number', cell: ({ retrying }) => count(retrying) },
+  { label: 'Running', class: 'number', cell: ({ running }) => count(running) },
+]
+
+export function KeysTab({ group }: { group: GroupDetail }) {
+  const resource = useResource('queueKeys', { group: group.group }, KEYS_POLL_MS)
+  return (
+    <Loaded resource={resource}>
+      {({ items, isComplete }) => (
+        <Card
+          title="Longest backlogs"
+          aside={isComplete ? undefined : 'Only some jobs could be read'}
+          isFlush
+        >
+          <PagedTable
+            label="Keys"
+            columns={KEY_COLUMNS}
+            rows={items}
+            keyOf={({ queue, key, keyEncoding }) => JSON.stringify([queue, key, keyEncoding])}
+            empty={
+              <Empty icon="queues" title="No keys to show">
+                <p>
+                  {isComplete
+                    ? 'All jobs that are due have finished.'
+                    : 'Listing keys needs the Read permission on the queue.'}
+                </p>
+              </Empty>
+            }
+          />
+        </Card>
+      )}
+    </Loaded>
   )
 }
 

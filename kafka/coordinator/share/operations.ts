@@ -2,6 +2,7 @@
  * The operations that group coordinators and partition leaders ask of the share coordinator. They
  * correspond to Kafka's APIs 83 to 87, and travel between nodes over gRPC.
  */
+
 import { NONE } from '../../../base/wire/errors.ts'
 import {
   array,
@@ -15,19 +16,20 @@ import {
   struct,
   uuid,
 } from '../../../base/wire/schema.ts'
+import { keyStates } from './key-positions.ts'
 import type { ShareKey } from './records.ts'
 import { stateBatches } from './state-batches.ts'
 
 /** Creates the state with `startOffset`, unless it exists. */
 export const INITIALIZE = 0
-/** Returns the state, and its batches only if `wantsBatches` is set. */
+/** Returns the state, and its batches and keys only if `wantsBatches` is set. */
 export const SUMMARIZE = 1
 /**
  * Returns the state to a leader and fences earlier leaders. The state from `endOffset` on is
  * dropped, because those records of `previousLeaderEpoch` are no longer in the log.
  */
 export const READ = 2
-/** Merges `startOffset` and `batches` into the state. */
+/** Merges `startOffset`, `batches` and `keyStates` into the state. */
 export const WRITE = 3
 /** Replaces the state with `startOffset` in a new state epoch. */
 export const RESET = 4
@@ -66,6 +68,7 @@ export const stateOperation = struct({
     },
     { tag: 1 },
   ),
+  keyStates: keyStates(2),
 })
 
 /** The error is GROUP_ID_NOT_FOUND if the share-partition has no state. */
@@ -75,13 +78,14 @@ export const stateResult = struct({
   leaderEpoch: int32(),
   startOffset: int64(),
   finishedCount: int64(),
-  /** The offset after the last finished record, or -1 if none is above the start offset. */
+  /** An offset after the last finished record, or -1 if none is above the start offset. */
   finishedEnd: int64({ tag: 0, default: -1 }),
   batches: stateBatches,
   /** The result of BORROW. */
   loanId: int64({ tag: 1, default: 0 }),
   permits: int32({ tag: 2, default: 0 }),
   waitMs: int32({ tag: 3, default: 0 }),
+  keyStates: keyStates(4),
 })
 
 export type StateOperation = Infer<typeof stateOperation>
@@ -95,15 +99,15 @@ export function operation(
   const { stateEpoch = -1, leaderEpoch = -1, previousLeaderEpoch = -1, batches = [] } = fields
   const { startOffset = NO_START_OFFSET, endOffset = -1 } = fields
   const epochs = { stateEpoch, leaderEpoch, previousLeaderEpoch }
-  const { wantsBatches = false, permitRequests = [] } = fields
-  const rest = { startOffset, endOffset, batches, wantsBatches, permitRequests }
+  const { wantsBatches = false, permitRequests = [], keyStates = [] } = fields
+  const rest = { startOffset, endOffset, batches, wantsBatches, permitRequests, keyStates }
   return { kind, groupId, topicId, partition, ...epochs, ...rest }
 }
 
 const NO_LOAN = { loanId: 0, permits: 0, waitMs: 0 }
 
 export function emptyResult(errorCode = NONE): StateResult {
-  const finished = { finishedCount: 0, finishedEnd: -1, batches: [], ...NO_LOAN }
+  const finished = { finishedCount: 0, finishedEnd: -1, batches: [], keyStates: [], ...NO_LOAN }
   return { errorCode, stateEpoch: -1, leaderEpoch: -1, startOffset: NO_START_OFFSET, ...finished }
 }
 

@@ -2,10 +2,12 @@
  * The records of `__share_group_state` in Kafka's format. A share-partition's state is its latest
  * snapshot plus the updates after it. All updates have the same key, so the topic is not compacted.
  */
+
 import { defineRecord } from '../../../base/wire/record.ts'
 import { array, type Infer, int32, int64, string, struct, uuid } from '../../../base/wire/schema.ts'
 import type { InternalTopic } from '../coordinator.ts'
 import type { RecordCodec } from '../shard.ts'
+import { keyStates } from './key-positions.ts'
 import { permits } from './rate-window.ts'
 import { stateBatches } from './state-batches.ts'
 
@@ -25,6 +27,7 @@ const snapshotValue = struct({
   stateBatches,
   /** The permits that count towards the rate limit, in the state of `WHOLE_TOPIC`. */
   rateWindow: array(permits, { tag: 100 }),
+  keyStates: keyStates(101),
 })
 
 const updateValue = struct({
@@ -33,6 +36,7 @@ const updateValue = struct({
   startOffset: int64(),
   deliveryCompleteCount: int32({ tag: 0, default: -1 }),
   stateBatches,
+  keyStates: keyStates(101),
 })
 
 /** Identifies a share-partition: one partition as one share group consumes it. */

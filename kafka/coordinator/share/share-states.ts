@@ -4,6 +4,7 @@
  * Invariants: a share-partition never has the same state epoch twice, even across a deletion. Once
  * a leader has read the state, no earlier leader can change it.
  */
+
 import type { Clock } from '../../../base/clock.ts'
 import {
   FENCED_LEADER_EPOCH,
@@ -17,6 +18,7 @@ import { type Change, confirm, type Decision, response } from '../decision.ts'
 import type { CoordinatorLog } from '../log.ts'
 import type { ShardPort, StateMachine } from '../shard.ts'
 import { ScheduledTask } from '../timers.ts'
+import { KeyPositions, type KeyState, truncateKeys } from './key-positions.ts'
 import {
   BORROW,
   DELETE,
@@ -36,8 +38,10 @@ import {
   areOrdered,
   finishedCount,
   isFinished,
+  isUnfinished,
   mergeInto,
   type StateBatch,
+  sizeOf,
   truncateBatches,
 } from './state-batches.ts'
 
@@ -54,9 +58,10 @@ export interface ShareStatesDeps {
 }
 
 /** A state that has its own list of batches, and can therefore be updated in place. */
-type OwnValue = Omit<SnapshotValue, 'startOffset' | 'stateBatches'> & {
+type OwnValue = Omit<SnapshotValue, 'startOffset' | 'stateBatches' | 'keyStates'> & {
   startOffset: number
   stateBatches: StateBatch[]
+  keys: KeyPositions | undefined
 }
 
 interface Stored {
@@ -69,6 +74,7 @@ interface Stored {
 export interface StoredProgress extends ShareKey {
   readonly startOffset: number
   readonly batches: readonly StateBatch[]
+  readonly keyStates: readonly KeyState[]
 }
 
 type StateDecision = Decision<StateResult, ShareStateRecord>
@@ -112,7 +118,7 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
     this.#prunable++
     if (type === 'snapshot') {
       if (value === null) this.#stored.delete(text)
-      else this.#stored.set(text, { key, value: copyOf(value), updates: 0 })
+      else this.#stored.set(text, { key, value: ownOf(value), updates: 0 })
       return
     }
     // An update without a state belongs to a pruned snapshot, and a newer snapshot follows.
@@ -175,7 +181,7 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
       .map(({ key, value }) => ({
         ...key,
         startOffset: value.startOffset,
-        batches: [...value.stateBatches],
+        ...detailsOf(value),
       }))
   }
 
@@ -186,8 +192,8 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
     if (stored === undefined) return confirm(emptyResult(GROUP_ID_NOT_FOUND))
     const { kind, stateEpoch, leaderEpoch } = operation
     if (kind === INITIALIZE || kind === SUMMARIZE) {
-      const batches = operation.wantsBatches ? [...stored.value.stateBatches] : []
-      return confirm({ ...summaryOf(stored.value), batches })
+      const details = operation.wantsBatches && detailsOf(stored.value)
+      return confirm({ ...summaryOf(stored.value), ...details })
     }
     if (stateEpoch !== stored.value.stateEpoch) return confirm(emptyResult(FENCED_STATE_EPOCH))
     if (kind === RESET) return this.#create(operation, stored)
@@ -203,7 +209,7 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
     if (!this.#deps.hasTopic(topicId)) return response(emptyResult(UNKNOWN_TOPIC_OR_PARTITION))
     const value = this.#newValue(startOffset, replaced)
     const records = [this.#snapshot({ groupId, topicId, partition }, value)]
-    return { records, response: summaryOf(value) }
+    return { records, response: summaryOf(ownOf(value)) }
   }
 
   #newValue(startOffset: number, replaced: Stored | undefined): SnapshotValue {
@@ -220,6 +226,7 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
       writeTimestamp: nowMs,
       stateBatches: [],
       rateWindow: [],
+      keyStates: [],
     }
   }
 
@@ -248,21 +255,28 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
 
   #read({ key, value }: Stored, operation: StateOperation): StateDecision {
     const { leaderEpoch, previousLeaderEpoch, endOffset } = operation
-    const resultOf = (read: SnapshotValue) => ({ ...summaryOf(read), batches: read.stateBatches })
-    if (leaderEpoch === value.leaderEpoch) return confirm(resultOf(copyOf(value)))
+    const resultOf = (read: OwnValue) => ({ ...summaryOf(read), ...detailsOf(read) })
+    if (leaderEpoch === value.leaderEpoch) return confirm(resultOf(value))
     if (previousLeaderEpoch !== value.leaderEpoch) return confirm(emptyResult(FENCED_LEADER_EPOCH))
     const next = {
-      ...value,
+      ...snapshotOf(value),
       leaderEpoch,
       startOffset: Math.min(value.startOffset, endOffset),
       stateBatches: truncateBatches(value.stateBatches, endOffset),
+      keyStates: value.keys ? [truncateKeys(value.keys.state, endOffset)] : [],
     }
-    return { records: [this.#snapshot(key, next)], response: resultOf(next) }
+    return { records: [this.#snapshot(key, next)], response: resultOf(ownOf(next)) }
   }
 
   #write({ key, value, updates }: Stored, operation: StateOperation): StateDecision {
-    const { leaderEpoch, startOffset, batches } = operation
-    if (batches.length === 0 && startOffset <= value.startOffset) return confirm(emptyResult())
+    const { leaderEpoch, startOffset, batches, keyStates } = operation
+    const [written] = keyStates
+    const storedId = value.keys?.latest.writeId ?? 0
+    if (written?.writeId === storedId) return confirm(emptyResult())
+    if ((written?.previousId ?? 0) !== storedId) return confirm(emptyResult(FENCED_STATE_EPOCH))
+    if (written === undefined && batches.length === 0 && startOffset <= value.startOffset) {
+      return confirm(emptyResult())
+    }
     this.#pruneIfLong()
     const update = {
       snapshotEpoch: value.snapshotEpoch,
@@ -270,11 +284,12 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
       startOffset,
       deliveryCompleteCount: -1,
       stateBatches: batches,
+      keyStates,
     }
     const record: ShareStateRecord =
       updates < this.#deps.options.updatesPerSnapshot
         ? { type: 'update', key, value: update }
-        : this.#snapshot(key, applyUpdate(copyOf(value), update))
+        : this.#snapshot(key, snapshotOf(applyUpdate(ownOf(snapshotOf(value)), update)))
     return { records: [record], response: emptyResult() }
   }
 
@@ -302,7 +317,7 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
     this.#prunable = 0
     const recordOf = (one: Stored) => {
       this.#prunable-- // The replay counts this record, which must not cause another pruning.
-      return isSpent(one) ? tombstone(one.key) : this.#snapshot(one.key, one.value)
+      return isSpent(one) ? tombstone(one.key) : this.#snapshot(one.key, snapshotOf(one.value))
     }
     const onEnd = (isReplicated: boolean) => {
       this.#isPruning = false
@@ -313,25 +328,48 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
   }
 }
 
-function copyOf(value: SnapshotValue): OwnValue {
-  return { ...value, stateBatches: [...value.stateBatches] }
+function ownOf({ keyStates: [keys], ...value }: SnapshotValue): OwnValue {
+  return { ...value, stateBatches: [...value.stateBatches], keys: keys && new KeyPositions(keys) }
+}
+
+function snapshotOf({ keys, ...value }: OwnValue): SnapshotValue {
+  return { ...value, keyStates: keys ? [keys.state] : [] }
+}
+
+/** Returns a copy of the parts that can be large. */
+function detailsOf({ stateBatches, keys }: OwnValue): Pick<StateResult, 'batches' | 'keyStates'> {
+  return { batches: [...stateBatches], keyStates: keys ? [keys.state] : [] }
 }
 
 function applyUpdate(
   value: OwnValue,
-  update: Pick<SnapshotValue, 'startOffset' | 'stateBatches'>,
+  update: Pick<SnapshotValue, 'startOffset' | 'stateBatches' | 'keyStates'>,
 ): OwnValue {
+  const [written] = update.keyStates
+  if (written !== undefined && value.keys === undefined) {
+    value.keys = new KeyPositions(written)
+    value.stateBatches = truncateBatches(value.stateBatches.filter(isUnfinished), written.frontier)
+  } else if (written !== undefined) value.keys!.merge(written)
   value.startOffset = Math.max(value.startOffset, update.startOffset)
-  mergeInto(value.stateBatches, update.stateBatches, value.startOffset)
+  mergeInto(value.stateBatches, update.stateBatches, value.startOffset, value.keys === undefined)
   return value
 }
 
-function summaryOf(value: SnapshotValue): StateResult {
-  const { stateEpoch, leaderEpoch, startOffset, stateBatches } = value
-  const last = stateBatches.findLast(({ deliveryState }) => isFinished(deliveryState))
-  const finishedEnd = last === undefined ? -1 : last.lastOffset + 1
-  const finished = { finishedCount: finishedCount(stateBatches), finishedEnd }
-  return { ...emptyResult(), stateEpoch, leaderEpoch, startOffset, ...finished }
+function summaryOf(value: OwnValue): StateResult {
+  const { stateEpoch, leaderEpoch, startOffset } = value
+  return { ...emptyResult(), stateEpoch, leaderEpoch, startOffset, ...finishedOf(value) }
+}
+
+function finishedOf({ startOffset, stateBatches, keys }: OwnValue) {
+  if (keys === undefined) {
+    const last = stateBatches.findLast(({ deliveryState }) => isFinished(deliveryState))
+    const finishedEnd = last === undefined ? -1 : last.lastOffset + 1
+    return { finishedCount: finishedCount(stateBatches), finishedEnd }
+  }
+  const { countedTo, waitingCount } = keys.latest
+  const unfinished = stateBatches.reduce((sum, one) => sum + sizeOf(one), waitingCount)
+  const count = Math.max(0, countedTo - startOffset - unfinished)
+  return { finishedCount: count, finishedEnd: count > 0 ? countedTo : -1 }
 }
 
 function tombstone(key: ShareKey): ShareStateRecord {

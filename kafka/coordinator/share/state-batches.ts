@@ -15,7 +15,7 @@ export const ACKNOWLEDGED = 2
 /** The record has failed for good, and its dead-letter record is being written (KIP-1191). */
 export const ARCHIVING = 3
 export const ARCHIVED = 4
-/** Our own state for a record that waits for an earlier one with its key. It is never stored. */
+/** Our own state for a record that waits for a turn of its key. It is never stored. */
 export const WITHHELD = 5
 
 /** How the last delivery of a record ended. */
@@ -48,6 +48,8 @@ export function isFinished(deliveryState: number): boolean {
   return deliveryState === ACKNOWLEDGED || deliveryState === ARCHIVED
 }
 
+export const isUnfinished = (batch: StateBatch): boolean => !isFinished(batch.deliveryState)
+
 export function sizeOf(range: Pick<StateBatch, 'firstOffset' | 'lastOffset'>): number {
   return range.lastOffset - range.firstOffset + 1
 }
@@ -76,12 +78,14 @@ export function indexOfOffset(batches: readonly StateBatch[], offset: number): n
 
 /**
  * Merges an ordered list into `stored`, and drops the offsets below `startOffset`. Only the batches
- * next to the written ones are examined, because withheld records can make `stored` very long.
+ * next to the written ones are examined, because retries can make `stored` very long. A state with
+ * key positions keeps no finished batches.
  */
 export function mergeInto(
   stored: StateBatch[],
   written: readonly StateBatch[],
   startOffset: number,
+  keepsFinished = true,
 ): void {
   stored.splice(0, indexOfOffset(stored, startOffset))
   if (stored.length > 0 && stored[0]!.firstOffset < startOffset) {
@@ -89,8 +93,10 @@ export function mergeInto(
   }
   for (const batch of written) {
     const from = indexOfOffset(stored, batch.firstOffset - 1)
-    const neighbours = stored.slice(from, indexOfOffset(stored, batch.lastOffset + 1) + 1)
-    stored.splice(from, neighbours.length, ...mergeBatches(neighbours, [batch], startOffset))
+    let to = from
+    while (to < stored.length && stored[to]!.firstOffset <= batch.lastOffset + 1) to++
+    const merged = mergeBatches(stored.slice(from, to), [batch], startOffset)
+    stored.splice(from, to - from, ...(keepsFinished ? merged : merged.filter(isUnfinished)))
   }
 }
 

@@ -4,6 +4,7 @@
 import { messageOf, UserError } from '../../../base/errors.ts'
 import { checkOptionNames } from '../../../base/option-names.ts'
 import { MESSAGE_TOO_LARGE, TOPIC_AUTHORIZATION_FAILED } from '../../../base/wire/errors.ts'
+import { KEYS_LEVEL } from '../../../base/wire/queue/key-id.ts'
 import { SHARE_TOPICS } from '../../../base/wire/queue/share-topics.ts'
 import type { Cluster } from '../cluster.ts'
 import { originOf } from '../dead-letters.ts'
@@ -14,7 +15,7 @@ import { Producer, sizeOf } from '../producer.ts'
 import { ReplayProgress } from '../share/replay-progress.ts'
 import { NotReadyError, whenReady } from '../topics/codec.ts'
 import type { HandlerContext } from '../types.ts'
-import { DEAD_LETTER_TOPIC, readQueueSettings } from './queue-settings.ts'
+import { DEAD_LETTER_TOPIC, featureLevelOf, readQueueSettings } from './queue-settings.ts'
 import {
   addAgain,
   type DeadLetter,
@@ -34,11 +35,16 @@ import { isLetterOf } from './verify-letters.ts'
 export type ConsumedLetter = DeadLetter<ConsumedRecord>
 
 interface Page {
+  readonly partition: number
   readonly letters: readonly ConsumedLetter[]
   readonly marks: ReplayMarks
-  readonly progress: ReplayProgress
   /** The offset after this page. */
   readonly nextOffset: number
+  /**
+   * Returns a function that records the selected letters below `endOffset` as replayed, apart from
+   * those in `except`. Throws UserError if that progress is too long to be stored.
+   */
+  prepareMark(endOffset: number, except?: readonly number[]): (check?: 'unchecked') => Promise<void>
 }
 
 interface Replay extends Omit<AudienceOptions, 'deadLetterTopic'> {
@@ -67,25 +73,36 @@ const READ_BYTES = 64 * 1024
 const ALONE_BYTES = 16 * 1024
 /** The default of `offset.metadata.max.bytes`. */
 const PROGRESS_LENGTH_MAX = 4096
+/** A commit cannot be conditional, so the mark of a key is checked again after this time. */
+const RECHECK_MS = 100
 
 export class DeadLetters {
   readonly topic: string
   readonly #cluster: Cluster
   readonly #source: { readonly queue: string; readonly group: string }
+  /** If set, only the letters with this key are selected. */
+  readonly #key: Buffer | undefined
 
-  constructor(cluster: Cluster, topic: string, source: { queue: string; group: string }) {
+  constructor(
+    cluster: Cluster,
+    topic: string,
+    source: { queue: string; group: string },
+    key?: Buffer,
+  ) {
     this.topic = topic
     this.#cluster = cluster
     this.#source = source
+    this.#key = key
   }
 
   /** Finds the queue's dead-letter topic. Returns undefined if it has none. */
   static async of(
     cluster: Cluster,
     queue: string,
-    options: { readonly group?: string | undefined; readonly deadLetter?: string | undefined },
+    options: Pick<ReplayOptions, 'group' | 'deadLetter' | 'key'>,
   ): Promise<DeadLetters | undefined> {
     const { group = queue } = options
+    const key = keyOf(options)
     let topic = options.deadLetter
     let isUnused = false
     if (topic === undefined) {
@@ -98,7 +115,7 @@ export class DeadLetters {
       if (isUnused && hasCode(error, [TOPIC_AUTHORIZATION_FAILED])) return false
       throw error
     })
-    return exists ? new DeadLetters(cluster, topic, { queue, group }) : undefined
+    return exists ? new DeadLetters(cluster, topic, { queue, group }, key) : undefined
   }
 
   /**
@@ -116,21 +133,104 @@ export class DeadLetters {
       const marks = new ReplayMarks(remoteRequests(this.#cluster), { topic, partition }, source)
       const stored = await marks.read()
       // Progress past the end belongs to records that have been truncated.
-      const isStale = stored.offset > (await consumer.offset(topic, partition, 'latest'))
+      let isStale = stored.offset > (await consumer.offset(topic, partition, 'latest'))
       let progress = isStale ? ReplayProgress.of() : stored
       await consumer.assign([{ topic, partition, offset: progress.offset || undefined }])
+      /** The first letter that the key does not select. */
+      let otherOffset = Number.POSITIVE_INFINITY
       while (left > 0 && consumer.positions()[0]!.offset < end) {
         const polled = await consumer.poll()
         // Another replay may be ahead of this one.
         if (!isStale) progress = await marks.read()
-        const records = polled.filter(({ offset }) => offset < end && !progress.has(offset))
-        const letters = records.flatMap((record) => this.#letterOf(record) ?? []).slice(0, left)
+        const records = polled.filter(
+          ({ offset, key }) => offset < end && !progress.has(offset, key),
+        )
+        const all = records.flatMap((record) => this.#letterOf(record) ?? [])
+        const letters = all.filter((one) => this.#selects(one)).slice(0, left)
+        otherOffset = Math.min(
+          otherOffset,
+          all.find((one) => !this.#selects(one))?.record.offset ?? otherOffset,
+        )
         left -= letters.length
         const polledTo = Math.min(end, consumer.positions()[0]!.offset)
         const nextOffset = left === 0 ? letters.at(-1)!.record.offset + 1 : polledTo
-        yield { letters, marks, progress, nextOffset }
+        const prepareMark = (endOffset: number, except: readonly number[] = []) => {
+          const change = this.#changeOf(
+            letters,
+            Math.min(endOffset, otherOffset),
+            endOffset,
+            except,
+          )
+          this.#expectStorable(change(progress))
+          return async (check?: 'unchecked') => {
+            progress = change(isStale ? progress : await marks.read())
+            await marks.write(progress)
+            if (check === undefined && this.#key !== undefined && progress.hasKeys)
+              await this.#recheck(marks, change)
+            isStale = false
+          }
+        }
+        yield { partition, letters, marks, nextOffset, prepareMark }
       }
     }
+  }
+
+  #selects({ record }: ConsumedLetter): boolean {
+    return this.#key === undefined || record.key?.equals(this.#key) === true
+  }
+
+  /** Below `allOffset`, every letter is selected. */
+  #changeOf(
+    letters: Page['letters'],
+    allOffset: number,
+    endOffset: number,
+    except: readonly number[],
+  ) {
+    const offsets = letters.map(({ record }) => record.offset)
+    const later = offsets.filter(
+      (one) => one >= allOffset && one < endOffset && !except.includes(one),
+    )
+    const keyOffset = Math.min(endOffset, ...except.slice(0, 1))
+    return (before: ReplayProgress) => {
+      let progress = before.withAllBelow(
+        allOffset,
+        except.filter((one) => one < allOffset),
+      )
+      if (later.length > 0) progress = progress.withKeyBelow(this.#key!, keyOffset)
+      for (const offset of later) if (offset > keyOffset) progress = progress.with(offset)
+      return progress
+    }
+  }
+
+  #expectStorable(progress: ReplayProgress): void {
+    if (progress.toCommit().committedMetadata.length <= PROGRESS_LENGTH_MAX) return
+    const text = progress.hasKeys
+      ? `too many keys have been replayed or discarded ahead of the oldest dead letters in ` +
+        `${this.topic}; replay or discard those first`
+      : `too many dead letters in ${this.topic} cannot be verified or handled to continue`
+    throw new UserError(text, 1, { code: 'conflict' })
+  }
+
+  /** Repeats a change that the replay of another key has overwritten. */
+  async #recheck(marks: ReplayMarks, change: (before: ReplayProgress) => ReplayProgress) {
+    const textOf = (progress: ReplayProgress) => JSON.stringify(progress.toCommit())
+    for (;;) {
+      await this.#cluster.pause(RECHECK_MS)
+      const stored = await marks.read()
+      if (textOf(change(stored)) === textOf(stored)) return
+      await marks.write(change(stored))
+    }
+  }
+
+  /** An earlier release would take the letters that are marked by key for unmarked ones. */
+  async #expectKeyMarks(): Promise<void> {
+    if (this.#key === undefined) return
+    if (((await featureLevelOf(this.#cluster, 'odradek.version')) ?? KEYS_LEVEL) >= KEYS_LEVEL)
+      return
+    const text =
+      `replaying or discarding by key needs level ${KEYS_LEVEL} of odradek.version; upgrade all ` +
+      'nodes, then run `odradek cluster finalize`'
+    throw new UserError(text, 1, { code: 'unsupported' })
   }
 
   async count(): Promise<number> {
@@ -142,8 +242,9 @@ export class DeadLetters {
   /** Marks letters as replayed without adding their jobs, and returns how many. */
   async discard(limit?: number): Promise<number> {
     let count = 0
-    for await (const { letters, marks, progress, nextOffset } of this.pages(limit)) {
-      await marks.write(progress.withAllBelow(nextOffset))
+    await this.#expectKeyMarks()
+    for await (const { letters, nextOffset, prepareMark } of this.pages(limit)) {
+      if (letters.length > 0 || this.#key === undefined) await prepareMark(nextOffset)()
       count += letters.length
     }
     return count
@@ -152,17 +253,19 @@ export class DeadLetters {
   /** Returns the number of jobs that were added again. Held and rejected letters stay listed. */
   async replay(options: Replay): Promise<number> {
     const { limit, onDoubt } = options
+    await this.#expectKeyMarks()
     const name = this.#source.queue
     const requests = remoteRequests(this.#cluster)
     const planner = await this.#planner(options)
     const produce = producerOf(this.#cluster, name)
-    const kept = new Map<ReplayMarks, number[]>()
+    const kept = new Map<number, number[]>()
     let count = 0
-    for await (const { letters, marks, progress, nextOffset } of this.pages()) {
+    for await (const { partition, letters, nextOffset, prepareMark } of this.pages()) {
+      if (letters.length === 0 && this.#key !== undefined) continue
       // Without the permission to record a replay, fail before any job is produced.
-      if (kept.size === 0) await marks.write(progress)
-      const except = kept.get(marks) ?? []
-      kept.set(marks, except)
+      if (kept.size === 0) await prepareMark(0)()
+      const except = kept.get(partition) ?? []
+      kept.set(partition, except)
       const jobs: Revived[] = []
       const planned: ConsumedLetter[] = []
       let end = nextOffset
@@ -178,10 +281,10 @@ export class DeadLetters {
           planned.push(letter)
         } else if (plan.kind !== 'gone') except.push(letter.record.offset)
       }
-      const next = this.#storable(progress.withAllBelow(end, except))
+      const mark = prepareMark(end, except)
       const outcomes = await addAgain(requests, name, jobs, {
         produce,
-        mark: () => marks.write(next).then(() => true),
+        mark: () => mark().then(() => true),
       })
       for (const [at, { existed }] of outcomes.entries()) {
         if (existed) onDoubt(DUPLICATE, planned[at]!)
@@ -198,34 +301,35 @@ export class DeadLetters {
    */
   async handle(options: Replay, prepare: Prepare): Promise<number> {
     const planner = await this.#planner({ ...options, allGroups: true })
-    const kept = new Map<ReplayMarks, number[]>()
+    await this.#expectKeyMarks()
+    const kept = new Map<number, number[]>()
     let [calls, count] = [0, 0]
     let failure: { readonly record: ConsumedRecord; readonly cause: unknown } | undefined
-    for await (const { letters, marks, progress, nextOffset } of this.pages()) {
+    for await (const { partition, letters, marks, nextOffset, prepareMark } of this.pages()) {
+      if (letters.length === 0 && this.#key !== undefined) continue
       // Without the permission to record a replay, fail before the handler is called.
-      if (!kept.has(marks)) await marks.write(progress)
-      const except = kept.get(marks) ?? []
-      kept.set(marks, except)
-      const below = async (end: number) =>
-        this.#storable((await marks.read()).withAllBelow(end, except))
+      if (!kept.has(partition)) await prepareMark(0)()
+      const except = kept.get(partition) ?? []
+      kept.set(partition, except)
+      let end = nextOffset
       for (const letter of letters) {
-        const { offset } = letter.record
+        const { offset, key } = letter.record
         // Somebody may have replayed or discarded the letter during the previous call.
         const now = await marks.read()
-        const plan: Plan = now.has(offset) ? DUPLICATE : await planner.plan(letter)
+        const plan: Plan = now.has(offset, key) ? DUPLICATE : await planner.plan(letter)
         if (plan.kind !== 'verified') options.onDoubt(plan, letter)
         if (plan.job === undefined) {
           if (plan.kind !== 'gone') except.push(offset)
           continue
         }
-        this.#storable(now.withAllBelow(offset + 1, except))
-        const { topic, partition, offset: originalOffset } = letter.origin
-        const place = { topic, partition, offset: originalOffset, timestampMs: plan.timestampMs }
+        const mark = prepareMark(offset + 1, except)
+        const { topic, partition: index, offset: original } = letter.origin
+        const place = { topic, partition: index, offset: original, timestampMs: plan.timestampMs }
         const record = { ...plan.job, ...place }
         const call = await prepare(record)
         await call().then(
           async () => {
-            await marks.write(await below(offset + 1))
+            await mark('unchecked')
             count++
           },
           (cause: unknown) => {
@@ -233,10 +337,12 @@ export class DeadLetters {
             failure ??= { record, cause }
           },
         )
-        if (++calls === options.limit) break
+        if (++calls !== options.limit) continue
+        end = offset + 1
+        break
       }
+      await prepareMark(end, except)()
       if (calls === options.limit) break
-      await marks.write(await below(nextOffset))
     }
     if (failure === undefined) return count
     const { record, cause } = failure
@@ -254,16 +360,17 @@ export class DeadLetters {
     return new ReplayPlanner(requests, queue, audience, options.allowsUnverified)
   }
 
-  #storable(progress: ReplayProgress): ReplayProgress {
-    if (progress.toCommit().committedMetadata.length <= PROGRESS_LENGTH_MAX) return progress
-    const text = `too many dead letters in ${this.topic} cannot be verified or handled to continue`
-    throw new UserError(text, 1, { code: 'conflict' })
-  }
-
   #letterOf(record: ConsumedRecord): ConsumedLetter | undefined {
     const origin = originOf(record)
     return isLetterOf(origin, this.#source) ? { record, origin } : undefined
   }
+}
+
+/** Validates the option `key`. */
+export function keyOf({ key }: Pick<ReplayOptions, 'key'>): Buffer | undefined {
+  if (key === undefined) return undefined
+  if (typeof key === 'string') return Buffer.from(key)
+  throw new UserError(`key must be a string, not ${String(key)}`)
 }
 
 /** A job may have fitted into its topic only because its producer compressed it. */
@@ -342,6 +449,7 @@ export async function replayDeadLetters<T, C>(
   checkOptionNames('replayDeadLetters()', options, {
     group: true,
     deadLetter: true,
+    key: true,
     limit: true,
     allowUnverified: true,
     allGroups: true,

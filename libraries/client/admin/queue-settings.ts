@@ -4,6 +4,7 @@
  */
 
 import { GROUP_ID_NOT_FOUND } from '../../../base/wire/errors.ts'
+import { apiVersions } from '../../../base/wire/messages/18-api-versions.ts'
 import { describeConfigs } from '../../../base/wire/messages/32-describe-configs.ts'
 import {
   SHARE_TOPICS,
@@ -11,7 +12,7 @@ import {
   topicOverridesOf,
 } from '../../../base/wire/queue/share-topics.ts'
 import type { Cluster } from '../cluster.ts'
-import { hasCode } from '../errors.ts'
+import { check, hasCode } from '../errors.ts'
 import { isTransient } from '../retry.ts'
 import { allows, groupOperations } from './authorized-operations.ts'
 import { alterConfigs, type ListChange, readConfigs } from './configs.ts'
@@ -95,6 +96,17 @@ export function brokerDefaultOf(requests: AdminRequests, group: string, name: st
     const [config] = succeeded(results[0], `group ${group}`).configs
     return config?.synonyms.find(({ source }) => source !== GROUP_SOURCE)?.value ?? undefined
   })
+}
+
+/** Returns undefined if the cluster has not finalized the feature. */
+export async function featureLevelOf(
+  cluster: Cluster,
+  feature: string,
+): Promise<number | undefined> {
+  const software = { clientSoftwareName: 'odradek-queue', clientSoftwareVersion: '0' }
+  const { errorCode, finalizedFeatures } = await cluster.askAny(apiVersions, () => software)
+  check(errorCode, 'feature levels')
+  return finalizedFeatures.find(({ name }) => name === feature)?.maxVersionLevel
 }
 
 /** Returns no offsets for a group that does not exist. */

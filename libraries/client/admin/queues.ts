@@ -1,4 +1,5 @@
 /** Counts and pauses the jobs of a queue, for the library, the command line and the HTTP API. */
+
 import { UserError } from '../../../base/errors.ts'
 import { LEADER_NOT_AVAILABLE } from '../../../base/wire/errors.ts'
 import { queueJobs } from '../../../base/wire/messages/1000-queue-jobs.ts'
@@ -58,11 +59,66 @@ export async function countJobs(requests: AdminRequests, source: QueueGroup): Pr
   return { ...sums, running: described.includes(undefined) ? null : sums.running, partitions }
 }
 
+export interface KeyCounts {
+  /** Null for the jobs without a key. */
+  readonly key: Buffer | null
+  readonly waiting: number
+  /** The jobs that wait for another attempt. */
+  readonly retrying: number
+  readonly running: number
+}
+
+export async function countJobsOfKey(requests: AdminRequests, source: QueueGroup, key: Buffer) {
+  const asked = { countedGroup: source.group, countedKey: key }
+  const sums = { waiting: 0, delayed: 0, running: 0 }
+  for (const partition of await describeJobs(requests, source.queue, asked)) {
+    if (partition?.areKeysCounted !== true) {
+      const text = `a broker of queue ${source.queue} does not support counts by key`
+      throw new UserError(text, 1, { code: 'unsupported' })
+    }
+    const { waiting = 0, running = 0, retrying = 0 } = partition.keys[0] ?? {}
+    sums.waiting += waiting
+    sums.delayed += partition.delayed + retrying
+    sums.running += running
+  }
+  return sums
+}
+
+/**
+ * Returns the keys with the most jobs that are due and unfinished. The list is not complete on
+ * Apache Kafka, without Read on the topic, or if a leader could not read its backlog in time.
+ */
+export async function longestBacklogs(requests: AdminRequests, source: QueueGroup, count: number) {
+  const asked = { countedGroup: source.group, longestKeys: count }
+  const described = await describeJobs(requests, source.queue, asked)
+  const all = described.flatMap((partition) => partition?.keys ?? [])
+  const keys = [...Map.groupBy(all, ({ key }) => key?.toString('hex')).values()].map(
+    (parts): KeyCounts => {
+      const sum = (name: Exclude<keyof KeyCounts, 'key'>) =>
+        parts.reduce((total, one) => total + one[name], 0)
+      return {
+        key: parts[0]!.key,
+        waiting: sum('waiting'),
+        retrying: sum('retrying'),
+        running: sum('running'),
+      }
+    },
+  )
+  const totalOf = ({ waiting, retrying, running }: KeyCounts) => waiting + retrying + running
+  return {
+    keys: keys.sort((a, b) => totalOf(b) - totalOf(a)).slice(0, count),
+    isComplete: described.every((partition) => partition?.areKeysCounted),
+  }
+}
+
 /** Returns the response for each partition, or undefined if its leader does not have QueueJobs. */
 export function describeJobs(
   requests: AdminRequests,
   topic: string,
-  asked: Pick<Written<typeof queueJobs.request>, 'countedGroup' | 'listsSchedules'>,
+  asked: Pick<
+    Written<typeof queueJobs.request>,
+    'countedGroup' | 'listsSchedules' | 'countedKey' | 'longestKeys'
+  >,
   partitionsMax?: number,
 ): Promise<(Infer<typeof queueJobs.response> | undefined)[]> {
   const describe = (nodeId: number, partition: number) =>

@@ -307,6 +307,8 @@ export interface ReplayOptions<Handler = never> {
   readonly group?: string | undefined
   /** The dead-letter topic. Default: the group's, or `dlq.QUEUE`. */
   readonly deadLetter?: string | undefined
+  /** Selects only the dead letters with this key. */
+  readonly key?: string | undefined
   /** The most dead letters to replay. Default: all. */
   readonly limit?: number | undefined
   /** Also replays the dead letters that cannot be verified against the queue. Default: false. */

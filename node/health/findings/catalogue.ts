@@ -65,6 +65,7 @@ export const CATALOGUE = {
   'too-few-replicas': ['info', null],
   'uneven-placement': ['info', null],
   'mirror-lag': ['info', null],
+  'queue-turns-limited': ['info', null],
   'node-leaving': ['info', null],
 } as const satisfies Record<string, readonly [Severity, alert: string | null, ofAlert?: Severity]>
 

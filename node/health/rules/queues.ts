@@ -13,6 +13,8 @@ const START_WORKERS = 'Start the workers of the group that `odradek queue list` 
 
 export function* queueFindings(node: number, facts: QueueFacts): Generator<Guarded<Finding>> {
   for (const { group, topic } of facts.blocked) yield deadLettersBlocked(group, topic)
+  const limited = new Map(facts.limited.map((one) => [`${one.topic} ${one.group}`, one]))
+  for (const { group, topic } of limited.values()) yield turnsLimited(group, topic)
   for (const [topic, holds] of Map.groupBy(facts.holds, ({ topic }) => topic)) {
     if (holds.some(({ share }) => share > 1)) yield queueFull(topic)
     else if (holds.some(({ share }) => share > 1 / 2)) yield holdFilling(topic)
@@ -91,5 +93,19 @@ function deadLettersBlocked(group: string, topic: string): Guarded<Finding> {
     title: `Queue ${nameText(group)} cannot write the dead letters of ${topic}`,
     evidence: 'The failed records are kept, but delivery stops once they fill the in-flight limit.',
     action: 'Fix the dead-letter topic as the log event share.dead_letter_failed says.',
+  }
+}
+
+function turnsLimited(group: string, topic: string): Guarded<Finding> {
+  return {
+    ...ofKind('queue-turns-limited'),
+    ...ofReader(group, topic),
+    title: `Not all keys of queue ${topic} take turns`,
+    evidence:
+      'A partition has reached a limit on waiting jobs, retries or keys, so later jobs wait in ' +
+      'the order in which they were added.',
+    action:
+      'Find the longest backlogs with `odradek queue describe`, and add workers. After an ' +
+      'upgrade, `odradek cluster finalize` raises the limit on waiting jobs.',
   }
 }

@@ -10,8 +10,6 @@ import type { Clock } from '../../../base/clock.ts'
 import { CorruptionError, StorageError } from '../../../base/errors.ts'
 import { Slices } from '../../../base/slices.ts'
 import { NONE } from '../../../base/wire/errors.ts'
-import type { LedPartition } from '../../../kafka/coordinator/share/leader/led-partition.ts'
-import { ACQUIRED, AVAILABLE } from '../../../kafka/coordinator/share/state-batches.ts'
 import { SCAN_READ_BYTES, UnreadRecords } from '../../../libraries/client/unread-records.ts'
 import type { CommittedPosition, PartitionLag } from '../../../proto/generated/messages.ts'
 import type { Partition } from '../../../replication/partition.ts'
@@ -54,7 +52,7 @@ export interface PartitionLagsDeps {
   find(topic: string, index: number): Partition | undefined
   /** How long an open transaction has held back the last stable offset. */
   blockedMs(partition: Partition): number
-  inFlight(shareGroup: string, partition: Partition): LedPartition['inFlight']
+  firstReady(shareGroup: string, partition: Partition): number | undefined
 }
 
 export class PartitionLags {
@@ -125,19 +123,11 @@ export class PartitionLags {
     positions: readonly CommittedPosition[],
     shareGroup: string,
   ): Promise<PartitionLag[]> {
-    const { clock, find, inFlight } = this.#deps
+    const { find, firstReady } = this.#deps
     const waiting = positions.map((position) => {
       const partition = find(position.topic, position.partition)
-      const window = partition && inFlight(shareGroup, partition)
-      if (window === undefined) return position
-      const isIdle = window.count(ACQUIRED) === 0
-      const nowMs = clock.nowMs()
-      // While members work, a retry is about to be delivered, and says nothing about the backlog.
-      const first = window.ranges.find(
-        ({ deliveryState, deliveryCount, dueMs }) =>
-          deliveryState === AVAILABLE && dueMs <= nowMs && (deliveryCount === 0 || isIdle),
-      )
-      return { ...position, offset: first?.firstOffset ?? window.endOffset }
+      const offset = partition && firstReady(shareGroup, partition)
+      return offset === undefined ? position : { ...position, offset }
     })
     const lags = await this.measure(waiting)
     return waiting.map(({ offset }, at) => ({ ...lags[at]!, waitingOffset: offset }))

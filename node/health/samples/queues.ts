@@ -9,6 +9,8 @@ import { type RecentCount, RecentCounts } from './recent-counts.ts'
 export interface QueueFacts {
   /** The share-partitions that cannot write their dead letters. */
   readonly blocked: readonly Required<Place>[]
+  /** The share-partitions in which a limit keeps some keys from taking turns. */
+  readonly limited: QueueFacts['blocked']
   /** For each partition, the share of its retention hold that unfinished jobs use. */
   readonly holds: readonly { readonly topic: string; readonly share: number }[]
   /** The same for the failed jobs in the partitions of dead-letter topics. */
@@ -51,11 +53,13 @@ export class QueueSamples {
   *sample(atMs: number): Steps<QueueFacts> {
     const { fetches, queues } = this.#node.coordinators.shares
     const blocked: Required<Place>[] = []
+    const limited: Required<Place>[] = []
     yield* this.countDeadLetters(atMs)
     yield* walk(fetches.partitions.all(), (led) => {
       const losses = led.state?.losses
       const place = { group: led.key.groupId, topic: led.replica.topic }
       if (led.deadLetterFailure !== undefined) blocked.push(place)
+      if (led.state?.isKeyed && led.state.isWaitingFull) limited.push(place)
       if (losses === undefined) return
       const { discarded = 0, deleted = 0 } = this.#losses.get(losses) ?? {}
       this.#losses.set(losses, { ...losses })
@@ -66,6 +70,7 @@ export class QueueSamples {
       all.map(({ replica, holdRatio }) => ({ topic: replica.topic, share: holdRatio }))
     return {
       blocked,
+      limited,
       holds: sharesOf(queues.all()),
       letterHolds: sharesOf(queues.deadLetterHolds()),
       failed: this.#failed.list(atMs),

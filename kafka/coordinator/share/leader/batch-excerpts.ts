@@ -48,9 +48,12 @@ export class BatchExcerpts {
     this.#batch = batch
   }
 
-  /** The bytes that were decompressed for the index, or the limit if that failed. */
+  /** The memory of the index and its decompressed records, or the limit if it is unavailable. */
   get decodedBytes(): number {
-    return this.#index === null ? DECOMPRESSED_BYTES_MAX : (this.#index?.records.length ?? 0)
+    const index = this.#index
+    if (index === null || index === undefined) return index === null ? DECOMPRESSED_BYTES_MAX : 0
+    const isCompressed = (attributesAt(this.#batch, 0) & CODEC_MASK) !== 0
+    return 2 * index.starts.byteLength + (isCompressed ? index.records.length : 0)
   }
 
   /** Returns a batch with at least the records in the ordered `ranges`. It may be the original. */

@@ -6,6 +6,12 @@ export interface OffsetRange {
   readonly lastOffset: number
 }
 
+/** The offset and the key ID of each record of a batch. */
+export interface BatchKeys {
+  readonly offsets: ArrayLike<number>
+  readonly ids: ArrayLike<number>
+}
+
 /** A record batch of the log, or a range of offsets that has no batch. */
 export interface LogBatch extends OffsetRange {
   /** Undefined for a gap, a transaction marker, or aborted records that must not be delivered. */
@@ -15,6 +21,8 @@ export interface LogBatch extends OffsetRange {
   readonly hasHoles: boolean
   /** Decodes the records. Returns undefined if they are malformed. */
   records(): readonly LogRecord[] | undefined
+  /** Each offset of a malformed batch counts as a record without a key. */
+  keys(): BatchKeys
   /** Returns a batch that has at least the records in `ranges`, and is no larger than `bytes`. */
   excerpt?(ranges: readonly OffsetRange[]): Buffer
 }
@@ -22,6 +30,8 @@ export interface LogBatch extends OffsetRange {
 /** The readable part of a partition's log. */
 export interface BatchSource {
   readonly startOffset: number
+  /** True if a batch that exists could not be returned yet. */
+  readonly isPending: boolean
   /** Returns the batch that covers `offset`, or undefined if it cannot be read at present. */
   batchAt(offset: number): LogBatch | undefined
   /** Asks for another acquisition, because this one stopped to let other events be handled. */

@@ -1,15 +1,13 @@
 /**
- * The records of a share-partition between its start offset and the highest offset examined so far,
- * as a list of offset ranges whose records are in the same state.
+ * The unfinished records of a share-partition that are in flight, as a list of offset ranges whose
+ * records are in the same state.
  *
- * Invariants: the ranges cover [startOffset, endOffset) without gaps, and the first one is
- * unfinished. Adjacent finished ranges are merged, so there are at most two ranges for each
- * unfinished record, however far apart those records are.
+ * Invariant: the ranges are ordered, and end below `endOffset`. Any other offset below that is
+ * finished, or waits for the first turn of its key (keyed-backlog.ts).
  */
 import { assert } from '../../../../base/assert.ts'
 import {
   ACQUIRED,
-  ARCHIVED,
   ARCHIVING,
   AVAILABLE,
   areAlike,
@@ -35,31 +33,42 @@ export interface Range {
   isDirty: boolean
 }
 
+export interface InFlightOwner {
+  /** Returns a lower bound of the unfinished offsets that are not in flight, or Infinity. */
+  firstWaiting(): number
+  onFinished(firstOffset: number, lastOffset: number): void
+}
+
 export class InFlight {
-  #startOffset: number
   #endOffset: number
   readonly #ranges: Range[] = []
+  /** The ranges that have finished since the last call of `takeChanges`. */
+  #finished: Range[] = []
   /** The number of records in each unfinished state. */
   readonly #counts = [0, 0, 0, 0, 0, 0]
   #retrying = 0
-  readonly #onFinished: (firstOffset: number, lastOffset: number) => void
+  #storesAll = false
+  readonly #owner: InFlightOwner
 
+  /** A state with a `frontier` has a batch for each record in flight (key-positions.ts). */
   constructor(
+    owner: InFlightOwner,
     startOffset: number,
     batches: readonly StateBatch[],
-    onFinished: (firstOffset: number, lastOffset: number) => void,
+    frontier: number | undefined,
   ) {
     assert(startOffset >= 0, 'the start offset must be known')
-    this.#startOffset = startOffset
     this.#endOffset = startOffset
-    this.#onFinished = onFinished
+    this.#owner = owner
     for (const batch of batches) {
-      // Most acquisitions are not stored, so a gap holds records whose first delivery never ended.
-      this.extend(batch.firstOffset - 1, AVAILABLE)
       const { firstOffset, lastOffset, deliveryState, deliveryCount, dueMs, cause } = batch
+      // Most acquisitions are not stored, so a gap holds records whose first delivery never ended.
+      if (frontier === undefined) this.extend(firstOffset - 1, AVAILABLE)
+      this.skip(lastOffset)
+      if (isFinished(deliveryState)) continue
       const holder = deliveryState === AVAILABLE ? batch.holder : ''
       // A spread would be several times slower, and there may be very many batches.
-      this.#push({
+      this.#insert({
         firstOffset,
         lastOffset,
         deliveryState: holder === '' ? deliveryState : ACQUIRED,
@@ -71,10 +80,13 @@ export class InFlight {
         isDirty: false,
       })
     }
+    this.skip((frontier ?? 0) - 1)
+    this.#storesAll = frontier !== undefined
   }
 
+  /** All records below this offset are finished. */
   get startOffset(): number {
-    return this.#startOffset
+    return Math.min(this.#ranges[0]?.firstOffset ?? this.#endOffset, this.#owner.firstWaiting())
   }
 
   get endOffset(): number {
@@ -83,6 +95,11 @@ export class InFlight {
 
   get ranges(): readonly Readonly<Range>[] {
     return this.#ranges
+  }
+
+  /** True if `takeChanges` has finished records to return. */
+  get hasFinished(): boolean {
+    return this.#finished.length > 0
   }
 
   /** The number of available records that were given a wait when their last delivery ended. */
@@ -109,37 +126,44 @@ export class InFlight {
     return indexOfOffset(this.#ranges, offset)
   }
 
-  /** `offset` must be below `endOffset`. */
-  stateAt(offset: number): number {
-    return offset < this.#startOffset ? ARCHIVED : this.#ranges[this.indexOf(offset)]!.deliveryState
-  }
-
-  isFinished(offset: number): boolean {
-    return isFinished(this.stateAt(offset))
+  /** Returns undefined if the offset is not in flight. */
+  at(offset: number): Readonly<Range> | undefined {
+    const range = this.#ranges[this.indexOf(offset)]
+    return range !== undefined && range.firstOffset <= offset ? range : undefined
   }
 
   /** Adds the offsets from `endOffset` to `lastOffset`, if there are any. */
   extend(lastOffset: number, deliveryState: number): void {
     if (lastOffset < this.#endOffset) return
-    this.#push({
-      firstOffset: this.#endOffset,
-      lastOffset,
-      deliveryState,
-      deliveryCount: 0,
-      dueMs: 0,
-      cause: NO_CAUSE,
-      holder: '',
-      lockedUntilMs: 0,
-      isDirty: isFinished(deliveryState),
-    })
+    const range = newRange(this.#endOffset, lastOffset, deliveryState, this.#storesAll)
+    this.#endOffset = lastOffset + 1
+    if (isFinished(deliveryState)) this.#finished.push(range)
+    else this.#insert(range)
   }
 
-  #push(range: Range): void {
-    assert(range.firstOffset === this.#endOffset, 'the ranges must be contiguous')
-    this.#ranges.push(range)
-    this.#endOffset = range.lastOffset + 1
+  /** Moves `endOffset` past `lastOffset`, and leaves the offsets up to there out. */
+  skip(lastOffset: number): void {
+    this.#endOffset = Math.max(this.#endOffset, lastOffset + 1)
+  }
+
+  /** Makes offsets available that were left out. */
+  open(firstOffset: number, lastOffset: number): void {
+    this.#insert(newRange(firstOffset, lastOffset, AVAILABLE, true))
+  }
+
+  /** Makes `takeChanges` return every range, so that the stored state needs no gaps from now on. */
+  storeAll(): void {
+    this.#storesAll = true
+    for (const range of this.#ranges) range.isDirty = true
+  }
+
+  #insert(range: Range): void {
+    const index = this.indexOf(range.firstOffset)
+    const nextOffset = this.#ranges[index]?.firstOffset ?? this.#endOffset
+    assert(range.lastOffset < nextOffset, 'the ranges must not overlap')
+    this.#ranges.splice(index, 0, range)
     this.#tally(range, 1)
-    this.#merge(this.#ranges.length - 2, this.#ranges.length - 1)
+    this.#merge(index - 1, index + 1)
   }
 
   /** Calls `change` for each part of [firstOffset, lastOffset] that is in `deliveryState`. */
@@ -152,25 +176,35 @@ export class InFlight {
     if (lastOffset < firstOffset) return
     const from = this.#split(firstOffset)
     const to = this.#split(lastOffset + 1)
-    const finished: number[] = []
+    const finishedBefore = this.#finished.length
     for (let i = from; i < to; i++) {
       const range = this.#ranges[i]!
       if (range.deliveryState !== deliveryState) continue
       this.#tally(range, -1)
       change(range)
       this.#tally(range, 1)
-      if (isFinished(range.deliveryState)) finished.push(range.firstOffset, range.lastOffset)
+      if (isFinished(range.deliveryState)) this.#finished.push(range)
     }
     this.#merge(from - 1, to)
-    // The callback may update other ranges, so it runs last.
-    for (let i = 0; i < finished.length; i += 2) this.#onFinished(finished[i]!, finished[i + 1]!)
+    for (let i = finishedBefore; i < this.#finished.length; i++) {
+      this.#owner.onFinished(this.#finished[i]!.firstOffset, this.#finished[i]!.lastOffset)
+    }
   }
 
   /** Returns the changed ranges in their stored form, with the locks of `keepers`. */
   takeChanges(keepers: ReadonlySet<string>): StateBatch[] {
+    const { startOffset } = this
+    const changed = this.#finished.filter(({ lastOffset }) => lastOffset >= startOffset)
+    this.#finished = []
+    for (const range of this.#ranges) if (range.isDirty) changed.push(range)
+    changed.sort((a, b) => a.firstOffset - b.firstOffset)
+    const merged: Range[] = []
+    for (const range of changed) {
+      const isJoinable = merged.length > 0 && isFinished(range.deliveryState)
+      if (!isJoinable || !absorb(merged.at(-1)!, range)) merged.push(range)
+    }
     const batches: StateBatch[] = []
-    for (const range of this.#ranges) {
-      if (!range.isDirty) continue
+    for (const range of merged) {
       range.isDirty = false
       const { firstOffset, lastOffset, dueMs, cause } = range
       // An acquired record is stored as it was before, which is all that Kafka's format can say.
@@ -202,22 +236,40 @@ export class InFlight {
     return index + 1
   }
 
-  /** Merges alike neighbours between two indexes, and advances the start offset. */
+  /** Merges alike neighbours between two indexes, and removes the finished ranges among them. */
   #merge(from: number, to: number): void {
     const ranges = this.#ranges
     const end = Math.min(to + 1, ranges.length)
-    let kept = Math.max(from, 0)
-    for (let i = kept + 1; i < end; i++) {
-      const left = ranges[kept]!
-      const right = ranges[i]!
-      if (left.lockedUntilMs === right.lockedUntilMs && areAlike(left, right)) {
-        left.lastOffset = right.lastOffset
-        left.isDirty ||= right.isDirty
-      } else ranges[++kept] = right
+    const start = Math.max(from, 0)
+    let kept = start
+    for (let i = start; i < end; i++) {
+      const range = ranges[i]!
+      if (isFinished(range.deliveryState)) continue
+      if (kept === start || !absorb(ranges[kept - 1]!, range)) ranges[kept++] = range
     }
-    if (kept + 1 < end) ranges.splice(kept + 1, end - kept - 1)
-    while (ranges.length > 0 && isFinished(ranges[0]!.deliveryState)) {
-      this.#startOffset = ranges.shift()!.lastOffset + 1
-    }
+    if (kept < end) ranges.splice(kept, end - kept)
   }
+}
+
+function newRange(first: number, last: number, deliveryState: number, isDirty: boolean): Range {
+  return {
+    firstOffset: first,
+    lastOffset: last,
+    deliveryState,
+    deliveryCount: 0,
+    dueMs: 0,
+    cause: NO_CAUSE,
+    holder: '',
+    lockedUntilMs: 0,
+    isDirty,
+  }
+}
+
+/** Extends `left` by `right` if the two are adjacent and alike. */
+function absorb(left: Range, right: Range): boolean {
+  if (left.lastOffset + 1 !== right.firstOffset) return false
+  if (left.lockedUntilMs !== right.lockedUntilMs || !areAlike(left, right)) return false
+  left.lastOffset = right.lastOffset
+  left.isDirty ||= right.isDirty
+  return true
 }

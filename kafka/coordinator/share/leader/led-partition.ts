@@ -6,6 +6,7 @@
  * replicated. Changes are never rolled back: a write is repeated until it succeeds, and if it is
  * fenced, this object is closed and its successor loads the stored state.
  */
+
 import { Backoff } from '../../../../base/backoff.ts'
 import type { Clock } from '../../../../base/clock.ts'
 import type { LogFields, Logger } from '../../../../base/logger.ts'
@@ -30,14 +31,15 @@ import {
   WRITE,
 } from '../operations.ts'
 import type { ShareKey } from '../records.ts'
-import { ACQUIRED, ARCHIVING, AVAILABLE } from '../state-batches.ts'
+import { ACQUIRED, ARCHIVING } from '../state-batches.ts'
 import type { Acknowledgement } from './acknowledgements.ts'
 import { type DeadLetterTopics, DeadLetterWriter } from './dead-letters.ts'
 import type { Delivery, FetchBudget, OffsetRange } from './delivery.ts'
 import { loadState } from './load-state.ts'
-import { LogReader, type ShareReplica } from './log-reader.ts'
+import { type ChunkCache, LogReader, type ShareReplica } from './log-reader.ts'
 import { Permits } from './permits.ts'
 import type { ShareProbe } from './probe.ts'
+import type { ScanBudget } from './scan-budget.ts'
 import type { DeliverySettings } from './settings.ts'
 import { SharePartition } from './share-partition.ts'
 
@@ -49,6 +51,9 @@ export interface LedPartitionDeps {
   readonly probe: ShareProbe
   readonly states: ShareStateClient
   readonly deadLetterTopics: DeadLetterTopics
+  readonly chunkCache: ChunkCache
+  readonly scanBudget: ScanBudget
+  nextWriteId(): number
   settingsOf(groupId: string, topic: string): DeliverySettings
   onClosed(partition: LedPartition): void
 }
@@ -63,7 +68,18 @@ export interface RecordWaiter {
 
 type Member = Pick<FetchBudget, 'memberId' | 'keepsLocks'>
 /** The part of a loaded state whose use needs neither a write nor a timer. */
-type OpenState = Pick<SharePartition, 'losses' | 'extendAll' | 'onForgotten' | 'holdsSuspect'>
+type OpenState = Pick<
+  SharePartition,
+  | 'losses'
+  | 'extendAll'
+  | 'onForgotten'
+  | 'holdsSuspect'
+  | 'isWaitingFull'
+  | 'isKeyed'
+  | 'withheldCount'
+  | 'firstReady'
+  | 'countKeys'
+>
 type Reply = (failure: Failure | undefined) => void
 
 /** A load leads from `unloaded` to `delivering`, or back through `backing-off`. */
@@ -78,7 +94,10 @@ interface Loaded {
   name: 'delivering' | 'in-doubt'
   readonly state: SharePartition
   readonly stateEpoch: number
-  readonly tasks: Record<'lockWrite' | 'deadline' | 'idle' | 'deadLetterPause', ScheduledTask>
+  readonly tasks: Record<
+    'lockWrite' | 'deadline' | 'idle' | 'scan' | 'deadLetterPause',
+    ScheduledTask
+  >
   /** The time for which the task `deadline` is set. */
   armedForMs: number
   /** The acknowledgements of the write in flight, and those of the next one if it is required. */
@@ -94,6 +113,8 @@ const DEAD_LETTER_RETRY_MAX_MS = 5000
 const IDLE_MS = 5000
 /** New locks are stored after this time, unless another write has carried them. */
 const STORE_LOCKS_MS = 25
+/** The keys of new records are read after this time, unless a fetch has needed them. */
+const SCAN_AFTER_MS = 20
 
 const LOCKS_LOST: Failure = {
   errorCode: INVALID_RECORD_STATE,
@@ -121,6 +142,8 @@ export class LedPartition implements Flushable, DataWaiter {
   readonly #deps: LedPartitionDeps
   readonly #leaderEpoch: number
   readonly #reader: LogReader
+  /** Reads the keys of records, far from where they are delivered. */
+  readonly #keyReader: LogReader
   readonly #deadLetters: DeadLetterWriter
   readonly #settings: () => DeliverySettings
   readonly #permits: Permits
@@ -140,6 +163,7 @@ export class LedPartition implements Flushable, DataWaiter {
     this.#settings = () => deps.settingsOf(groupId, replica.topic)
     const wake = () => this.#wake()
     this.#reader = new LogReader(replica, wake)
+    this.#keyReader = new LogReader(replica, () => this.#scanSoon(), 2)
     const { clock, deadLetterTopics: topics } = deps
     this.#deadLetters = new DeadLetterWriter({ clock, groupId, replica, topics })
     this.#permits = new Permits({ ...deps, key, settings: this.#settings, wake })
@@ -170,12 +194,12 @@ export class LedPartition implements Flushable, DataWaiter {
 
   /** The error of the last acquisition's reads. */
   get readError(): number {
-    return this.#reader.errorCode
+    return this.#reader.errorCode || this.#keyReader.errorCode
   }
 
   /** True if the last acquisition stopped at records that are still being read. */
   get isReading(): boolean {
-    return this.#reader.isPending
+    return this.#reader.isPending || this.#keyReader.isPending
   }
 
   /**
@@ -206,26 +230,39 @@ export class LedPartition implements Flushable, DataWaiter {
   /** Estimates the bytes that could be acquired. Records that await a redelivery are enough. */
   availableBytes(): number {
     this.load()
-    const flight = this.inFlight
-    if (flight === undefined) return 0
-    if (flight.count(AVAILABLE) > 0) return Number.POSITIVE_INFINITY
-    return this.#reader.bytesFrom(flight.endOffset)
+    const state = this.#loaded?.state
+    if (state === undefined) return 0
+    if (state.readyCount > 0) return Number.POSITIVE_INFINITY
+    return this.#reader.bytesFrom(state.inFlight.endOffset)
   }
 
   /** Returns undefined if no records can be delivered at present. */
   acquire(budget: FetchBudget): Delivery | undefined {
-    this.#reader.begin(this.#settings().isolation)
+    const cache = this.#loaded?.state.isKeyed ? this.#deps.chunkCache : undefined
+    this.#reader.begin(this.#settings().isolation, cache)
     this.load()
     const phase = this.#phase
     // Without the lease, another leader may exist, and records may have been accepted there.
     if (phase.name !== 'delivering' || !this.replica.lease.isHeld) return undefined
     if (this.#settings().isPaused) return undefined
     const { state, tasks } = phase
-    const { probe, timers } = this.#deps
-    const { deleted } = probe
+    const { timers } = this.#deps
+    this.#scanKeys(phase)
     const delivery = state.acquire(this.#reader, budget, this.#permits.available)
-    this.#permits.use(delivery.count, delivery.isLimited ? state.inFlight.count(AVAILABLE) : 0)
+    this.#permits.use(delivery.count, delivery.isLimited ? state.readyCount : 0)
+    if (state.isKeyed) this.#reader.forget(state.inFlight.startOffset)
     if (state.hasNewLocks && !tasks.lockWrite.isSet) timers.set(tasks.lockWrite, STORE_LOCKS_MS)
+    this.#arm(phase)
+    if (state.hasChanges) this.#deps.turn.stores(this)
+    if (delivery.acquired.length > 0 || !tasks.idle.isSet) timers.set(tasks.idle, IDLE_MS)
+    return delivery.acquired.length > 0 ? delivery : undefined
+  }
+
+  #scanKeys({ state }: Loaded): void {
+    const { probe, clock } = this.#deps
+    const { deleted } = probe
+    this.#keyReader.begin(this.#settings().isolation)
+    state.scanKeys(this.#keyReader)
     if (probe.deleted > deleted) {
       this.#warn('Records were deleted before their share group finished them', {
         event: 'share.records_deleted',
@@ -235,12 +272,15 @@ export class LedPartition implements Flushable, DataWaiter {
     if (state.isWaitingFull) {
       const message = 'Too many records wait for a retry or their key; later ones wait too'
       const warn = () => this.#warn(message, { event: 'share.waiting_limit_reached' })
-      this.#waitingLine.write(this.#deps.clock, warn)
+      this.#waitingLine.write(clock, warn)
     }
-    this.#arm(phase)
-    if (state.hasChanges) this.#deps.turn.stores(this)
-    if (delivery.acquired.length > 0 || !tasks.idle.isSet) timers.set(tasks.idle, IDLE_MS)
-    return delivery.acquired.length > 0 ? delivery : undefined
+  }
+
+  /** Keys are also read while no member fetches, so that they are in line for the next slot. */
+  #scanSoon(delayMs = 0): void {
+    const loaded = this.#loaded
+    if (!loaded?.state.isKeyed || (delayMs > 0 && loaded.tasks.scan.isSet)) return
+    this.#deps.timers.set(loaded.tasks.scan, delayMs)
   }
 
   /** Calls `reply`, possibly synchronously, once the acknowledgements are replicated or fail. */
@@ -267,6 +307,7 @@ export class LedPartition implements Flushable, DataWaiter {
   }
 
   onData(): void {
+    this.#scanSoon(SCAN_AFTER_MS)
     if (this.replica.leaderEpoch !== this.#leaderEpoch) this.close()
     else if (this.#sessions.size > 0 || this.replica.reads.checkReader(-1) !== NONE) this.#wake()
   }
@@ -296,8 +337,10 @@ export class LedPartition implements Flushable, DataWaiter {
     this.#phase = { name: 'closed' }
     // This write is fenced if the next leader has already loaded the state.
     if (loaded?.state.hasNewLocks) void states.perform(this.#changesOf(loaded))
+    if (loaded !== undefined) this.#deps.scanBudget.release(loaded.state)
     this.#permits.close()
-    this.#reader.forget()
+    this.#reader.close()
+    this.#keyReader.close()
     this.replica.reads.removeDataWaiter(this)
     for (const task of Object.values(loaded?.tasks ?? {})) timers.cancel(task)
     if (phase.name === 'backing-off') timers.cancel(phase.retry)
@@ -355,7 +398,6 @@ export class LedPartition implements Flushable, DataWaiter {
   }
 
   #onLoaded(result: StateResult): void {
-    const { clock, probe } = this.#deps
     const onDropped = (range: OffsetRange) => {
       this.#warn('Archiving records whose last delivery was interrupted', {
         event: 'share.records_dropped',
@@ -364,7 +406,7 @@ export class LedPartition implements Flushable, DataWaiter {
     }
     const loaded: Loaded = {
       name: 'delivering',
-      state: new SharePartition({ clock, probe, settings: this.#settings, onDropped }, result),
+      state: new SharePartition({ ...this.#deps, settings: this.#settings, onDropped }, result),
       stateEpoch: result.stateEpoch,
       tasks: {
         lockWrite: new ScheduledTask(() => loaded.state.hasNewLocks && this.#requireWrite(loaded)),
@@ -374,7 +416,15 @@ export class LedPartition implements Flushable, DataWaiter {
           this.#arm(loaded)
           this.#wake()
         }),
-        idle: new ScheduledTask(() => this.#reader.forget()),
+        idle: new ScheduledTask(() => {
+          this.#reader.forget()
+          this.#keyReader.forget()
+        }),
+        scan: new ScheduledTask(() => {
+          if (this.replica.reads.checkReader(this.#leaderEpoch) !== NONE) return
+          this.#scanKeys(loaded)
+          this.#wake()
+        }),
         deadLetterPause: new ScheduledTask(() => this.#requireWrite(loaded)),
       },
       armedForMs: Number.POSITIVE_INFINITY,
@@ -385,6 +435,7 @@ export class LedPartition implements Flushable, DataWaiter {
     this.#phase = loaded
     this.#arm(loaded)
     this.#sendDeadLetters(loaded)
+    this.#scanSoon()
     this.#wake()
   }
 

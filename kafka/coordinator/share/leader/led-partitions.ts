@@ -10,10 +10,15 @@ import type { DataPort } from '../../../broker.ts'
 import { Timers } from '../../timers.ts'
 import { keyText, type ShareKey } from '../records.ts'
 import { LedPartition, type LedPartitionDeps } from './led-partition.ts'
-import type { ShareReplica } from './log-reader.ts'
+import { ChunkCache, type ShareReplica } from './log-reader.ts'
 import { ShareProbe } from './probe.ts'
+import { ScanBudget } from './scan-budget.ts'
 
-export interface LedPartitionsDeps extends Omit<LedPartitionDeps, 'timers' | 'probe' | 'onClosed'> {
+export interface LedPartitionsDeps
+  extends Omit<
+    LedPartitionDeps,
+    'timers' | 'probe' | 'chunkCache' | 'scanBudget' | 'nextWriteId' | 'onClosed'
+  > {
   readonly data: DataPort
   replica(topic: string, index: number): ShareReplica | undefined
 }
@@ -26,6 +31,7 @@ export class LedPartitions {
   readonly timers: Timers
   readonly #deps: LedPartitionsDeps & LedPartitionDeps
   readonly #partitions = new Map<string, LedPartition>()
+  #writeId = 0
   #isClosed = false
 
   constructor(deps: LedPartitionsDeps) {
@@ -34,6 +40,13 @@ export class LedPartitions {
       ...deps,
       timers: this.timers,
       probe: this.probe,
+      chunkCache: new ChunkCache(),
+      scanBudget: new ScanBudget(),
+      // The time keeps the IDs of this process apart from those of an earlier one.
+      nextWriteId: () => {
+        this.#writeId = Math.max(this.#writeId + 1, Math.floor(deps.clock.nowMs()) * 1000)
+        return this.#writeId
+      },
       onClosed: ({ key }) => this.#partitions.delete(keyText(key)),
     }
   }

@@ -1,5 +1,7 @@
 /** Reads a partition's log for share groups, and classifies the batches that it finds. */
+
 import { CorruptionError, StorageError } from '../../../../base/errors.ts'
+import { countWhile } from '../../../../base/sorted.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
@@ -10,13 +12,20 @@ import {
   producerIdAt,
   recordCountAt,
 } from '../../../../base/wire/batch/batch-layout.ts'
-import { decodeBatch, type LogRecord } from '../../../../base/wire/batch/records.ts'
+import { RecordCursor } from '../../../../base/wire/batch/record-cursor.ts'
+import {
+  DECODED_BYTES_MAX,
+  decodeBatch,
+  type LogRecord,
+  recordBytes,
+} from '../../../../base/wire/batch/records.ts'
 import { KAFKA_STORAGE_ERROR, NONE, OFFSET_OUT_OF_RANGE } from '../../../../base/wire/errors.ts'
+import { keyIdOf } from '../../../../base/wire/queue/key-id.ts'
 import { EMPTY_BYTES } from '../../../../base/wire/reader.ts'
 import { type PartitionLog, ReadPlan } from '../../../../storage/log/partition-log.ts'
 import type { Isolation, PartitionPort } from '../../../broker.ts'
 import { BatchExcerpts, DECOMPRESSED_BYTES_MAX } from './batch-excerpts.ts'
-import type { BatchSource, LogBatch, OffsetRange } from './delivery.ts'
+import type { BatchKeys, BatchSource, LogBatch, OffsetRange } from './delivery.ts'
 
 /** The replica from which a share-partition is served. */
 export interface ShareReplica extends PartitionPort {
@@ -29,10 +38,14 @@ export interface ShareReplica extends PartitionPort {
 }
 
 const READ_BYTES = 128 * 1024
-/** Limits the time for which one request blocks the event loop while it skips batches. */
-const READS_PER_FETCH_MAX = 32
+/** Keys that take turns are read from many places, of which little more than a batch is used. */
+const SCATTERED_READ_BYTES = 16 * 1024
+/** Limits the time for which one request blocks the event loop while it reads or skips batches. */
+const BYTES_PER_FETCH_MAX = 4 * 1024 * 1024
+const CACHE_BYTES = 32 * 1024 * 1024
 /** Approximates the memory of a decoded record's objects. */
 const RECORD_OVERHEAD_BYTES = 100
+const BATCH_OVERHEAD_BYTES = 300
 
 /**
  * Accounts for decoded batches, which can be thousands of times larger than the bytes read. One
@@ -41,7 +54,7 @@ const RECORD_OVERHEAD_BYTES = 100
 class Decodings {
   #spentBytes = 0
   #keptBytes = 0
-  readonly #kept = new Set<StoredBatch>()
+  readonly #kept = new Map<LogBatch, number>()
 
   /** True if the current acquisition has decoded enough. */
   get isSpent(): boolean {
@@ -55,18 +68,16 @@ class Decodings {
   add(batch: StoredBatch, bytes: number): void {
     if (bytes === 0) return
     if (this.#keptBytes + bytes > DECOMPRESSED_BYTES_MAX) {
-      this.#kept.delete(batch)
-      this.clear()
+      for (const other of this.#kept.keys()) if (other !== batch) this.drop(other)
     }
-    this.#kept.add(batch)
+    this.#kept.set(batch, (this.#kept.get(batch) ?? 0) + bytes)
     this.#keptBytes += bytes
     this.#spentBytes += bytes
   }
 
-  clear(): void {
-    for (const batch of this.#kept) batch.dropDecoded()
-    this.#kept.clear()
-    this.#keptBytes = 0
+  drop(batch: LogBatch): void {
+    this.#keptBytes -= this.#kept.get(batch) ?? 0
+    if (this.#kept.delete(batch)) (batch as StoredBatch).dropDecoded()
   }
 }
 
@@ -87,6 +98,7 @@ class StoredBatch implements LogBatch {
   readonly hasHoles: boolean
   readonly #decodings: Decodings
   #records: readonly LogRecord[] | undefined
+  #keys: BatchKeys | undefined
   #excerpts: BatchExcerpts | undefined
 
   constructor(bytes: Buffer, decodings: Decodings) {
@@ -109,6 +121,36 @@ class StoredBatch implements LogBatch {
     return this.#records
   }
 
+  keys(): BatchKeys {
+    if (this.#keys !== undefined) return this.#keys
+    const offsets: number[] = []
+    const ids: number[] = []
+    let decodedBytes = DECOMPRESSED_BYTES_MAX
+    try {
+      const records = recordBytes(this.bytes, 0, DECODED_BYTES_MAX)
+      const cursor = new RecordCursor()
+      cursor.reset(records, 0, records.length)
+      while (!cursor.isAtEnd() && cursor.next()) {
+        const { offsetDelta, keyStart, keyLength } = cursor
+        offsets.push(this.firstOffset + offsetDelta)
+        ids.push(keyIdOf(keyLength < 0 ? null : records, keyStart, keyStart + keyLength))
+      }
+      decodedBytes = Math.max(0, records.length - this.bytes.length) + 16 * ids.length
+    } catch (error) {
+      if (!(error instanceof CorruptionError)) throw error
+    }
+    // A consumer must get the offsets that cannot be read here, or they would be lost silently.
+    const isWhole = ids.length === recordCountAt(this.bytes, 0)
+    const from = (offsets.at(-1) ?? this.firstOffset - 1) + 1
+    for (let offset = from; !isWhole && offset <= this.lastOffset; offset++) {
+      offsets.push(offset)
+      ids.push(keyIdOf(null))
+    }
+    this.#keys = { offsets, ids }
+    this.#decodings.add(this, decodedBytes)
+    return this.#keys
+  }
+
   excerpt(ranges: readonly OffsetRange[]): Buffer {
     this.#excerpts ??= new BatchExcerpts(this.bytes)
     const { decodedBytes } = this.#excerpts
@@ -120,13 +162,14 @@ class StoredBatch implements LogBatch {
 
   dropDecoded(): void {
     this.#records = undefined
+    this.#keys = undefined
     this.#excerpts = undefined
   }
 }
 
 function gap(firstOffset: number, lastOffset: number): LogBatch {
   const empty = { bytes: undefined, maxTimestampMs: -1, hasHoles: true, records: () => [] }
-  return { firstOffset, lastOffset, ...empty }
+  return { firstOffset, lastOffset, ...empty, keys: () => ({ offsets: [], ids: [] }) }
 }
 
 /** Contiguous batches, or a Kafka error code. The list is empty if the read must be repeated. */
@@ -138,6 +181,7 @@ export function readBatches(
   offset: number,
   isolation: Isolation,
   decodings = new Decodings(),
+  wantedBytes = READ_BYTES,
 ): ReadResult | Promise<ReadResult> {
   const upTo = replica.reads.readLimit(isolation)
   const { compactions } = replica.log
@@ -152,7 +196,7 @@ export function readBatches(
       return reportFailure(replica, error)
     }
   }
-  const read = readBytes(replica, offset, upTo, READ_BYTES)
+  const read = readBytes(replica, offset, upTo, wantedBytes)
   return read instanceof Promise ? read.then(parse) : parse(read)
 }
 
@@ -237,7 +281,33 @@ function classify(
   return batches
 }
 
-/** Serves the state machine from the last chunk read, which all members of the group share. */
+/** The contiguous batches of one read. */
+interface Chunk extends OffsetRange {
+  readonly batches: readonly LogBatch[]
+  readonly sizeBytes: number
+  evict(): void
+}
+
+/** Limits the chunks that the share-partitions of a node keep for scattered reads. */
+export class ChunkCache {
+  /** The least recently used chunk is first. */
+  readonly #chunks = new Set<Chunk>()
+  #sizeBytes = 0
+
+  use(chunk: Chunk): void {
+    if (!this.#chunks.delete(chunk)) this.#sizeBytes += chunk.sizeBytes
+    this.#chunks.add(chunk)
+    while (this.#sizeBytes > CACHE_BYTES && this.#chunks.size > 1) {
+      this.#chunks.values().next().value!.evict()
+    }
+  }
+
+  delete(chunk: Chunk): void {
+    if (this.#chunks.delete(chunk)) this.#sizeBytes -= chunk.sizeBytes
+  }
+}
+
+/** Serves the state machine from the last chunks read, which all members of the group share. */
 export class LogReader implements BatchSource {
   /** The error of the last read, if it failed since `begin`. */
   errorCode = NONE
@@ -247,14 +317,19 @@ export class LogReader implements BatchSource {
   readonly #onReadable: () => void
   readonly #decodings = new Decodings()
   #isolation: Isolation = 'uncommitted'
-  #chunk: readonly LogBatch[] = []
-  /** The index of the batch last returned. */
-  #at = 0
-  #reads = 0
+  readonly #chunksMax: number
+  /** In offset order. They do not overlap. */
+  readonly #chunks: Chunk[] = []
+  #lastUsed: Chunk | undefined
+  /** If set, it limits the chunks in place of `#chunksMax`. */
+  #cache: ChunkCache | undefined
+  #readBytes = 0
   #isReading = false
+  #isClosed = false
   #lateError = NONE
 
-  constructor(replica: ShareReplica, onReadable: () => void) {
+  constructor(replica: ShareReplica, onReadable: () => void, chunksMax: 1 | 2 = 1) {
+    this.#chunksMax = chunksMax
     this.#replica = replica
     this.#onReadable = onReadable
   }
@@ -263,21 +338,27 @@ export class LogReader implements BatchSource {
     return this.#replica.earliestOffset
   }
 
-  /** Must be called before each acquisition. */
-  begin(isolation: Isolation): void {
-    if (isolation !== this.#isolation) this.forget()
+  /** Must be called before each acquisition, with a cache if its reads are scattered. */
+  begin(isolation: Isolation, cache?: ChunkCache): void {
+    if (isolation !== this.#isolation || cache !== this.#cache) this.forget()
     this.#isolation = isolation
-    this.#reads = 0
+    this.#cache = cache
+    this.#readBytes = 0
     this.#decodings.begin()
     this.isPending = false
     this.errorCode = NONE
   }
 
-  /** Frees the chunk. */
-  forget(): void {
-    this.#decodings.clear()
-    this.#chunk = []
-    this.#at = 0
+  /** Frees the chunks that end below an offset, or all of them. */
+  forget(belowOffset = Number.POSITIVE_INFINITY): void {
+    while (this.#chunks.length > 0 && this.#chunks[0]!.lastOffset < belowOffset) {
+      this.#chunks[0]!.evict()
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.forget()
   }
 
   batchAt(offset: number): LogBatch | undefined {
@@ -292,7 +373,7 @@ export class LogReader implements BatchSource {
       this.errorCode = this.#lateError
       this.#lateError = NONE
     } else if (this.#isReading) this.isPending = true
-    else if (++this.#reads > READS_PER_FETCH_MAX) this.defer()
+    else if (this.#readBytes >= BYTES_PER_FETCH_MAX) this.defer()
     else this.#read(offset)
     return this.#find(offset)
   }
@@ -312,18 +393,25 @@ export class LogReader implements BatchSource {
     return plan.availableBytes
   }
 
+  /** Returns the index of the first chunk that ends at or after `offset`. */
+  #indexOf(offset: number): number {
+    return countWhile(this.#chunks.length, (at) => this.#chunks[at]!.lastOffset < offset)
+  }
+
   #find(offset: number): LogBatch | undefined {
-    const chunk = this.#chunk
-    if (chunk.length === 0 || offset < chunk[0]!.firstOffset) return undefined
-    if (offset > chunk.at(-1)!.lastOffset) return undefined
-    if (offset < chunk[this.#at]!.firstOffset) this.#at = 0
-    while (chunk[this.#at]!.lastOffset < offset) this.#at++
-    return chunk[this.#at]
+    const chunk = this.#chunks[this.#indexOf(offset)]
+    if (chunk === undefined || offset < chunk.firstOffset) return undefined
+    if (chunk !== this.#lastUsed) this.#cache?.use(chunk)
+    this.#lastUsed = chunk
+    const { batches } = chunk
+    return batches[countWhile(batches.length, (at) => batches[at]!.lastOffset < offset)]
   }
 
   #read(offset: number): void {
     const isolation = this.#isolation
-    const result = readBatches(this.#replica, offset, isolation, this.#decodings)
+    const wantedBytes = this.#cache === undefined ? READ_BYTES : SCATTERED_READ_BYTES
+    const result = readBatches(this.#replica, offset, isolation, this.#decodings, wantedBytes)
+    this.#readBytes += wantedBytes
     if (!(result instanceof Promise)) {
       this.errorCode = this.#keep(result)
       return
@@ -332,15 +420,42 @@ export class LogReader implements BatchSource {
     this.isPending = true
     void result.then((late) => {
       this.#isReading = false
+      if (this.#isClosed) return
       if (isolation === this.#isolation) this.#lateError = this.#keep(late)
       this.#onReadable()
     })
   }
 
-  #keep(result: ReadResult): number {
-    if (typeof result === 'number') return result
-    this.forget()
-    this.#chunk = result
+  #keep(batches: ReadResult): number {
+    if (typeof batches === 'number') return batches
+    if (batches.length === 0) return NONE
+    const chunks = this.#chunks
+    const chunk: Chunk = {
+      firstOffset: batches[0]!.firstOffset,
+      lastOffset: batches.at(-1)!.lastOffset,
+      batches,
+      sizeBytes: batches.reduce(
+        (sum, one) => sum + BATCH_OVERHEAD_BYTES + (one.bytes?.length ?? 0),
+        0,
+      ),
+      evict: () => {
+        chunks.splice(this.#indexOf(chunk.firstOffset), 1)
+        for (const batch of batches) this.#decodings.drop(batch)
+        this.#cache?.delete(chunk)
+        if (this.#lastUsed === chunk) this.#lastUsed = undefined
+      },
+    }
+    const isFull = () => this.#cache === undefined && chunks.length >= this.#chunksMax
+    const overlapping = () => {
+      const next = chunks[this.#indexOf(chunk.firstOffset)]
+      return next !== undefined && next.firstOffset <= chunk.lastOffset ? next : undefined
+    }
+    for (let other = overlapping(); other !== undefined; other = overlapping()) other.evict()
+    // The read has most likely continued the chunk before it.
+    while (isFull()) chunks[Math.max(0, this.#indexOf(chunk.firstOffset) - 1)]!.evict()
+    chunks.splice(this.#indexOf(chunk.firstOffset), 0, chunk)
+    this.#cache?.use(chunk)
+    this.#readBytes += Math.max(0, chunk.sizeBytes - READ_BYTES)
     return NONE
   }
 }

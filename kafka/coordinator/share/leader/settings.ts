@@ -1,6 +1,14 @@
 /** The group settings that govern delivery. kafka/config/group-settings.ts describes them. */
 
-export interface DeliverySettings {
+/** The limits of each key, where 0 means none. They do not apply to records without a key. */
+export interface KeyLimits {
+  /** The most records that have started and are not finished. */
+  readonly keyConcurrency: number
+  readonly keyRateLimit: number
+  readonly keyRateIntervalMs: number
+}
+
+export interface DeliverySettings extends KeyLimits {
   readonly lockDurationMs: number
   readonly deliveryLimit: number
   /** The limit without the topic's entry in `share.topics`. */
@@ -16,7 +24,10 @@ export interface DeliverySettings {
   readonly retryBackoffMs: number
   readonly retryBackoffMaxMs: number
   readonly deliveryDelayMs: number
-  readonly isOrderedByKey: boolean
+  /** Whether keys take turns. Otherwise records are delivered in offset order. */
+  readonly isKeyed: boolean
+  /** Whether the cluster's feature level allows the state of key-positions.ts. */
+  readonly storesPositions: boolean
   readonly isPaused: boolean
   /** The most deliveries from all partitions of the topic in `rateIntervalMs`, or 0 for any. */
   readonly rateLimit: number

@@ -1,148 +1,6 @@
 import assert from 'node:assert/strict'
 import { INVALID_RECORD_STATE } from '../../../../base/wire/errors.ts'
-import { mergeInto } from '../state-batches.ts'
-import type { Acknowledgement } from './acknowledgements.ts'
-import type { BatchSource, LogBatch } from './delivery.ts'
-import { ShareProbe } from './probe.ts'
-import type { DeliverySettings } from './settings.ts'
-import { SharePartition, type StoredState } from './share-partition.ts'
-
-const DEFAULTS: DeliverySettings = {
-  lockDurationMs: 30_000,
-  deliveryLimit: 5,
-  groupDeliveryLimit: 0,
-  spareDeliveries: 0,
-  inFlightMax: 2000,
-  isRenewalEnabled: true,
-  isolation: 'uncommitted',
-  offsetReset: 'earliest',
-  retryBackoffMs: 0,
-  retryBackoffMaxMs: 300_000,
-  deliveryDelayMs: 0,
-  isOrderedByKey: false,
-  isPaused: false,
-  rateLimit: 0,
-  rateIntervalMs: 1000,
-  deadLetterTopic: '',
-  copiesDeadLetters: false,
-}
-
-/** A share-partition on a log whose records have one character of `keys` each as their key. */
-class Queue implements BatchSource {
-  startOffset = 0
-  timeMs = 0
-  deferrals = 0
-  /** The offsets that compaction has removed. */
-  readonly removed = new Set<number>()
-  partition: SharePartition
-  #stored: StoredState = { startOffset: 0, batches: [] }
-  readonly #keys: string
-  readonly #batchSize: number
-  #settings: DeliverySettings
-
-  constructor(keys: string, batchSize: number, settings: Partial<DeliverySettings> = {}) {
-    this.#keys = keys
-    this.#batchSize = batchSize
-    this.#settings = { ...DEFAULTS, ...settings }
-    this.partition = this.#load()
-  }
-
-  #load(): SharePartition {
-    const clock = { nowMs: () => this.timeMs, monotonicMs: () => this.timeMs }
-    const deps = { clock, probe: new ShareProbe(), settings: () => this.#settings }
-    return new SharePartition(deps, this.#stored)
-  }
-
-  store({ startOffset, batches } = this.partition.takeChanges()): void {
-    const start = Math.max(startOffset, this.#stored.startOffset)
-    const merged = [...this.#stored.batches]
-    mergeInto(merged, batches, start)
-    this.#stored = { startOffset: start, batches: merged }
-    this.partition.onStored()
-  }
-
-  configure(settings: Partial<DeliverySettings>): void {
-    this.#settings = { ...this.#settings, ...settings }
-  }
-
-  defer(): void {
-    this.deferrals++
-  }
-
-  failOver(): void {
-    this.store()
-    this.partition = this.#load()
-  }
-
-  batchAt(offset: number): LogBatch | undefined {
-    if (offset >= this.#keys.length) return undefined
-    const firstOffset = offset - (offset % this.#batchSize)
-    const lastOffset = Math.min(firstOffset + this.#batchSize, this.#keys.length) - 1
-    const records = range(firstOffset, lastOffset)
-      .filter((one) => !this.removed.has(one))
-      .map((one) => ({
-        offset: one,
-        key: Buffer.from(this.#keys[one]!),
-        value: null,
-        timestampMs: 0,
-        headers: [],
-      }))
-    const bytes = records.length > 0 ? Buffer.alloc(1) : undefined
-    const hasHoles = records.length <= lastOffset - firstOffset
-    return { firstOffset, lastOffset, bytes, maxTimestampMs: 0, hasHoles, records: () => records }
-  }
-
-  take(memberId = 'a', records = 10_000, isStrict = false): number[] {
-    const holdsSuspect = () => this.partition.holdsSuspect(memberId)
-    const budget = {
-      memberId,
-      isStrict,
-      keepsLocks: false,
-      records,
-      bytes: 1e6,
-      isUnused: true,
-      holdsSuspect,
-    }
-    const { deferrals } = this
-    const { acquired } = this.partition.acquire(this, budget)
-    if (acquired.length === 0 && this.deferrals > deferrals) {
-      return this.take(memberId, records, isStrict)
-    }
-    return acquired.flatMap(({ firstOffset, lastOffset }) => range(firstOffset, lastOffset))
-  }
-
-  /** Accepts up to `count` records, and checks that no two with one key are held together. */
-  drain(count = Number.POSITIVE_INFINITY): number[] {
-    const accepted: number[] = []
-    while (accepted.length < count) {
-      const taken = this.take()
-      if (taken.length === 0 && this.partition.hasChanges) {
-        this.store()
-        continue
-      }
-      if (taken.length === 0) break
-      assert.equal(new Set(taken.map((offset) => this.#keys[offset])).size, taken.length)
-      assert.equal(this.ack('accept', taken), undefined)
-      accepted.push(...taken)
-    }
-    return accepted
-  }
-
-  ack(type: Acknowledgement['type'], offsets: readonly number[], memberId = 'a') {
-    const all = offsets.map((offset) => ({ firstOffset: offset, lastOffset: offset, type }))
-    const failure = this.partition.acknowledge(memberId, all)
-    if (this.#settings.isOrderedByKey) this.store()
-    return failure?.errorCode
-  }
-
-  pass(durationMs: number): void {
-    this.timeMs += durationMs
-    if (this.partition.deadlineMs <= this.timeMs) this.partition.expire()
-  }
-}
-
-const range = (first: number, last: number) =>
-  Array.from({ length: last - first + 1 }, (_, i) => first + i)
+import { ORDERED, Queue, range } from './testing/queue-fixture.ts'
 
 describe('coordinator/share/share-partition', () => {
   for (const isLoaded of [false, true]) {
@@ -167,7 +25,7 @@ describe('coordinator/share/share-partition', () => {
       accepted += taken.length
     }
     assert.equal(accepted, 9999)
-    assert.equal(queue.partition.inFlight.ranges.length, 2)
+    assert.equal(queue.partition.inFlight.ranges.length, 1)
   })
 
   it('restarts a lock on renewal, and rejects the holder once it has expired', () => {
@@ -207,7 +65,7 @@ describe('coordinator/share/share-partition', () => {
   })
 
   it('withholds a record until the earlier ones with its key are finished', () => {
-    const queue = new Queue('abaacb', 4, { isOrderedByKey: true, retryBackoffMs: 100 })
+    const queue = new Queue('abaacb', 4, { ...ORDERED, retryBackoffMs: 100 })
     assert.deepEqual(queue.take(), [0, 1, 4])
     queue.ack('release', [0])
     queue.ack('accept', [1, 4])
@@ -221,7 +79,7 @@ describe('coordinator/share/share-partition', () => {
   })
 
   it('withholds a record until the end of the one before it is stored', () => {
-    const queue = new Queue('aab', 1, { isOrderedByKey: true })
+    const queue = new Queue('aab', 1, ORDERED)
     assert.deepEqual(queue.take('a', 1), [0])
     queue.partition.acknowledge('a', [{ firstOffset: 0, lastOffset: 0, type: 'accept' }])
     const changes = queue.partition.takeChanges()
@@ -230,45 +88,26 @@ describe('coordinator/share/share-partition', () => {
     assert.deepEqual(queue.take('b'), [1])
   })
 
-  it('keeps the place of a withheld record in the window while it waits for a write', () => {
-    const queue = new Queue('aabbcd', 1, { isOrderedByKey: true, inFlightMax: 2 })
-    assert.deepEqual(queue.take(), [0, 2])
-    queue.partition.acknowledge('a', [{ firstOffset: 0, lastOffset: 0, type: 'accept' }])
-    assert.deepEqual(queue.take(), [])
-    queue.store()
-    assert.deepEqual(queue.take(), [1])
-  })
-
   it('delivers other keys while many records wait for one, also after a failover', () => {
-    const queue = new Queue('sssa'.repeat(1000), 8, { isOrderedByKey: true })
+    const queue = new Queue('sssa'.repeat(1000), 8, ORDERED)
     assert.deepEqual(queue.take('slow', 1, true), [0])
     const offsets = range(0, 3999)
     const others = offsets.filter((offset) => offset % 4 === 3)
     assert.deepEqual(queue.drain(800), others.slice(0, 800))
     queue.failOver()
-    assert.deepEqual(queue.take('slow', 1, true), [0])
-    assert.deepEqual(queue.drain(), others.slice(800))
+    assert.deepEqual(queue.take('slow', 2, true), [0, others[800]])
+    queue.ack('accept', [others[800]!], 'slow')
+    assert.deepEqual(queue.drain(), others.slice(801))
     queue.ack('accept', [0], 'slow')
     assert.deepEqual(queue.drain(), offsets.filter((offset) => offset % 4 !== 3).slice(1))
   })
 
-  it('withholds at most 50,000 records, and scans them in several steps', () => {
-    const queue = new Queue(`${'s'.repeat(50_010)}a`, 500, { isOrderedByKey: true })
-    assert.deepEqual(queue.take('slow', 1, true), [0])
-    assert.deepEqual(queue.take(), [])
-    assert.ok(queue.deferrals >= 5)
-    assert.equal(queue.partition.inFlight.endOffset, 50_001)
-    assert.equal(queue.partition.inFlight.ranges.length, 2)
-    queue.ack('accept', [0], 'slow')
-    assert.ok(queue.drain(20).includes(50_010))
-  })
-
   it('keeps the lock limit when ordering is turned off, and the order when it is turned on', () => {
-    const queue = new Queue('k'.repeat(500), 50, { isOrderedByKey: true, inFlightMax: 100 })
+    const queue = new Queue('k'.repeat(500), 50, { ...ORDERED, inFlightMax: 100 })
     assert.deepEqual(queue.take(), [0])
-    queue.configure({ isOrderedByKey: false })
+    queue.configure({ isKeyed: false, keyConcurrency: 0 })
     assert.deepEqual(queue.take(), range(1, 99))
-    queue.configure({ isOrderedByKey: true })
+    queue.configure(ORDERED)
     assert.deepEqual(queue.take(), [])
     queue.ack('accept', [2])
     queue.ack('release', [0, 1, ...range(3, 99)])
@@ -276,7 +115,7 @@ describe('coordinator/share/share-partition', () => {
   })
 
   it('passes over withheld records that retention or compaction has removed', () => {
-    const queue = new Queue('k'.repeat(8), 2, { isOrderedByKey: true })
+    const queue = new Queue('k'.repeat(8), 2, ORDERED)
     assert.deepEqual(queue.take(), [0])
     queue.startOffset = 3
     for (const offset of [3, 4, 5]) queue.removed.add(offset)

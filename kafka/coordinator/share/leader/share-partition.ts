@@ -6,8 +6,8 @@
  *
  * A record is first scanned, which admits it to the in-flight window, and then acquired. The window
  * is limited by the number of unfinished records, not by the distance between their offsets, so a
- * record that takes long does not hold up the ones after it. Records that wait for a retry, or
- * are withheld for the order of their key, have a separate, much higher limit.
+ * record that takes long does not hold up the ones after it. Records that wait for a retry have
+ * a separate, much higher limit. If keys take turns, keyed-backlog.ts admits the records instead.
  *
  * Invariants: a record has at most one holder, and a finished record stays finished.
  */
@@ -16,6 +16,7 @@ import type { Clock } from '../../../../base/clock.ts'
 import { INVALID_RECORD_STATE } from '../../../../base/wire/errors.ts'
 import { RECONNECT_MS } from '../../../../base/wire/queue/share-topics.ts'
 import type { Failure } from '../../../api/spec.ts'
+import type { KeyState } from '../key-positions.ts'
 import {
   ABANDONED,
   ACKNOWLEDGED,
@@ -23,7 +24,6 @@ import {
   ARCHIVED,
   ARCHIVING,
   AVAILABLE,
-  isFinished,
   POSTPONED,
   REJECTED,
   RELEASED,
@@ -40,14 +40,20 @@ import {
   type OffsetRange,
 } from './delivery.ts'
 import { InFlight, type Range } from './in-flight.ts'
-import { KeyOrder } from './key-order.ts'
+import type { KeyCounts } from './key-counts.ts'
+import { DUE_NOW, KeyedBacklog } from './keyed-backlog.ts'
 import type { ShareProbe } from './probe.ts'
+import type { ScanBudget } from './scan-budget.ts'
 import { backoffMs, type DeliverySettings } from './settings.ts'
 
 export interface SharePartitionDeps {
   readonly clock: Pick<Clock, 'nowMs' | 'monotonicMs'>
   readonly probe: ShareProbe
+  /** The owner must release this object from the budget. */
+  readonly scanBudget: ScanBudget
   settings(): DeliverySettings
+  /** Returns a positive number that no other write of this leader epoch has. */
+  nextWriteId(): number
   /** Reports records that are archived without the knowledge of any consumer. */
   onDropped?(range: OffsetRange): void
 }
@@ -55,39 +61,52 @@ export interface SharePartitionDeps {
 export interface StoredState {
   readonly startOffset: number
   readonly batches: readonly StateBatch[]
+  readonly keyStates: readonly KeyState[]
 }
 
-/** Limits memory, because each waiting record can add two ranges and two stored batches. */
-const WAITING_MAX = 50_000
-/** Limits the time for which one acquisition blocks the event loop while it withholds records. */
-const KEYS_PER_ACQUISITION = 4000
+/** Limits memory, because each record that waits for a retry can add a range and a stored batch. */
+const RETRYING_MAX = 50_000
 
 export class SharePartition {
   /** Records that failed without a dead-letter topic, and unfinished ones that were deleted. */
   readonly losses = { discarded: 0, deleted: 0 }
   readonly #deps: SharePartitionDeps
   readonly #flight: InFlight
-  readonly #keys: KeyOrder
-  /** The number of keys that the current acquisition has read. */
-  #keysRead = 0
+  /** Undefined while records are delivered in offset order. */
+  #keyed: KeyedBacklog | undefined
+  /** The ID of the last write, or 0 if the stored state has no keys. */
+  #writeId: number
   /** The offsets of spare deliveries that their holders process alone. */
   readonly #alone = new Set<number>()
   /** The members whose locks are stored. */
   readonly #keepers = new Set<string>()
   #hasNewLocks = false
-  /** The unfinished records below this offset have been scanned with `#settings`. */
+  /** Without `#keyed`, the unfinished records below this offset have been scanned. */
   #scannedTo: number
   #settings: DeliverySettings
   #deadlineMs = Number.POSITIVE_INFINITY
   #hasChanges = false
 
-  constructor(deps: SharePartitionDeps, { startOffset, batches }: StoredState) {
+  constructor(deps: SharePartitionDeps, { startOffset, batches, keyStates: [keys] }: StoredState) {
     this.#deps = deps
-    this.#flight = new InFlight(startOffset, batches, (...range) => this.#keys.onFinished(...range))
-    this.#keys = new KeyOrder(this.#flight)
+    const owner = {
+      firstWaiting: () => this.#keyed?.turns.firstWaiting ?? Number.POSITIVE_INFINITY,
+      onFinished: (first: number, last: number) => this.#keyed?.onFinished(first, last),
+    }
+    this.#flight = new InFlight(owner, startOffset, batches, keys?.frontier)
+    this.#writeId = keys?.writeId ?? 0
     this.#scannedTo = this.#flight.startOffset
     this.#settings = deps.settings()
+    if (this.#settings.isKeyed || (keys?.keys.length ?? 0) > 0) {
+      this.#keyed = new KeyedBacklog(
+        deps.clock,
+        this.#flight,
+        this.#settings,
+        keys && { ...keys, startOffset },
+      )
+    }
     this.#limitBackoffs()
+    this.#forgetDelays()
     for (const { holder } of batches) if (holder !== '') this.#keepers.add(holder)
     // The holders need time to find this leader.
     const lockedUntilMs = deps.clock.monotonicMs() + this.#settings.lockDurationMs
@@ -104,7 +123,7 @@ export class SharePartition {
   }
 
   get hasChanges(): boolean {
-    return this.#hasChanges
+    return this.#hasChanges || this.#flight.hasFinished || this.#keyed?.turns.needsWrite === true
   }
 
   /** True if locks should be stored. That can wait, because most jobs end first. */
@@ -112,60 +131,124 @@ export class SharePartition {
     return this.#hasNewLocks
   }
 
-  /** True if waiting records keep later ones from being delivered. */
-  get isWaitingFull(): boolean {
-    return this.#waitingRoom <= 0
+  get isKeyed(): boolean {
+    return this.#keyed !== undefined
   }
 
-  get #waitingRoom(): number {
-    return WAITING_MAX - this.#keys.waiting - this.#flight.retrying
+  /** True if waiting records keep later ones from being delivered, or from taking turns. */
+  get isWaitingFull(): boolean {
+    const keyed = this.#keyed
+    return keyed ? keyed.isFull || keyed.turns.isCrowded : this.#flight.retrying >= RETRYING_MAX
+  }
+
+  /** The number of records that wait for a turn of their key, or for a retry before it. */
+  get withheldCount(): number {
+    return this.#flight.count(WITHHELD) + (this.#keyed?.waitingCount ?? 0)
+  }
+
+  /** An upper bound of the scanned records that could be acquired now. */
+  get readyCount(): number {
+    return this.#flight.count(AVAILABLE) + (this.#keyed?.mayHaveTurns ? this.withheldCount : 0)
+  }
+
+  /** Returns the first record that waits only for a member, or else the end of the scanned ones. */
+  firstReady(): number {
+    const flight = this.#flight
+    const nowMs = this.#deps.clock.nowMs()
+    const isIdle = flight.count(ACQUIRED) === 0
+    // While members work, a retry is about to be delivered, and says nothing about the backlog.
+    const first = flight.ranges.find(({ deliveryState, deliveryCount, dueMs }) => {
+      const isInLine = deliveryState === WITHHELD && isIdle && this.#keyed!.mayHaveTurns
+      const isReady = isInLine || (deliveryState === AVAILABLE && (deliveryCount === 0 || isIdle))
+      return isReady && dueMs <= nowMs
+    })
+    const inLine = this.#keyed?.turns.firstInLine() ?? Number.POSITIVE_INFINITY
+    return Math.min(first?.firstOffset ?? flight.endOffset, inLine)
+  }
+
+  /** Counts the unfinished records below `inFlight.endOffset`. Returns false if it cannot yet. */
+  countKeys(counts: KeyCounts): boolean {
+    return this.#keyed?.count(counts) ?? false
   }
 
   /** Returns the changes since the last call, for the share coordinator. */
   takeChanges(): StoredState {
+    const flight = this.#flight
     this.#hasChanges = false
     this.#hasNewLocks = false
-    this.#keys.onWriting()
-    const batches = this.#flight.takeChanges(this.#keepers)
-    return { startOffset: this.#flight.startOffset, batches }
+    const previousId = this.#writeId
+    const isFirst = previousId === 0 && this.isKeyed && this.#settings.storesPositions
+    if (isFirst) {
+      flight.storeAll()
+      this.#keyed!.turns.storeAll()
+    }
+    const { endOffset } = flight
+    const none = { frontier: endOffset, waitingCount: 0, countedTo: endOffset, keys: [] }
+    const keys = this.#keyed?.onWriting() ?? none
+    if (isFirst || previousId !== 0) this.#writeId = this.#deps.nextWriteId()
+    const keyStates = this.#writeId === 0 ? [] : [{ ...keys, writeId: this.#writeId, previousId }]
+    return {
+      startOffset: flight.startOffset,
+      batches: flight.takeChanges(this.#keepers),
+      keyStates,
+    }
   }
 
   /** Called once the changes taken so far are stored. Returns true if that may free records. */
   onStored(): boolean {
-    return this.#keys.onStored()
+    this.#keyed?.onStored()
+    return this.#keyed !== undefined && (this.#keyed.mayHaveTurns || !this.#settings.isKeyed)
   }
 
-  /** Acquires records in offset order until the budget, the permits or the records run out. */
-  acquire(log: BatchSource, budget: FetchBudget, permits = Number.POSITIVE_INFINITY): Delivery {
+  /** Reads the keys of some more records, if keys take turns. Must precede each acquisition. */
+  scanKeys(log: BatchSource): void {
     this.#refreshSettings()
+    if (this.#flight.startOffset < log.startOffset) this.#archiveDeleted(log.startOffset)
+    const keyed = this.#keyed
+    const { scanBudget } = this.#deps
+    if (keyed === undefined) return void scanBudget.release(this)
+    const deleted = keyed.scan(log, scanBudget.update(this, keyed.usage))
+    scanBudget.update(this, keyed.usage)
+    if (deleted !== undefined) this.#onDeleted(deleted)
+    // Keys stop taking turns only once their positions have been removed.
+    if (!this.#settings.isKeyed && keyed.turns.hasChangedKeys) this.#hasChanges = true
+  }
+
+  /** Acquires records until the budget, the permits or the records run out. */
+  acquire(log: BatchSource, budget: FetchBudget, permits = Number.POSITIVE_INFINITY): Delivery {
     const flight = this.#flight
-    if (flight.startOffset < log.startOffset) this.#archiveDeleted(log.startOffset)
-    this.#keys.withholdReleased()
-    this.#keysRead = 0
+    const keyed = this.#keyed
     const delivery = new Delivery(budget)
     const nowMs = this.#deps.clock.nowMs()
     const lockedUntilMs = this.#deps.clock.monotonicMs() + this.#settings.lockDurationMs
+    // Records that have had their turn, and did not fit into an earlier response, go first.
+    if (keyed !== undefined && this.#nextDeliverable(0, nowMs, budget) === undefined) {
+      const wanted = Math.min(budget.records, this.#settings.inFlightMax - flight.active)
+      keyed.giveTurns(Math.min(wanted, permits))
+      delivery.isLimited = permits < wanted && keyed.turns.mayHaveTurns
+    }
     for (let offset = flight.startOffset; budget.records > 0;) {
       const range = this.#nextDeliverable(offset, nowMs, budget)
       if (range === undefined) {
         offset = this.#scannedTo
-        if (this.#scan(log, budget)) continue
+        if (keyed === undefined && this.#scan(log, budget)) continue
         break
       }
       const { firstOffset } = range
       const batch = log.batchAt(firstOffset)
       if (batch === undefined) break
       // Compaction may have removed the records since they were scanned.
-      if (this.#archiveHoles(batch, firstOffset, Math.min(batch.lastOffset, range.lastOffset))) {
-        // Withheld records would otherwise be found missing one write at a time.
-        this.#archiveHoles(batch, firstOffset, Math.min(batch.lastOffset, this.#scannedTo - 1))
+      const lastInBatch = Math.min(batch.lastOffset, range.lastOffset)
+      if (this.#archiveHoles(batch, firstOffset, lastInBatch)) continue
+      if (keyed !== undefined && this.#delay(batch, firstOffset, lastInBatch, nowMs)) {
+        log.defer()
         continue
       }
-      // More records than the limit are available after the ordering has been turned off.
+      // More records than the limit are available after keys have stopped taking turns.
       const locks = delivery.fits(batch) ? this.#settings.inFlightMax - flight.count(ACQUIRED) : 0
       const wanted = Math.min(locks, this.#countToDeliver(range, batch, budget))
       const count = Math.min(wanted, permits - delivery.count)
-      delivery.isLimited = count < wanted
+      delivery.isLimited ||= count < wanted
       if (count <= 0) break
       offset = firstOffset + count
       const lastOffset = offset - 1
@@ -175,7 +258,13 @@ export class SharePartition {
       delivery.add(batch, { firstOffset, lastOffset, deliveryCount, wasAbandoned })
       if (this.#mustIsolate(range, budget)) budget.records = 0
     }
+    if (keyed !== undefined) this.#wakeAt(keyed.wakeMs, nowMs)
     return delivery
+  }
+
+  #wakeAt(wallMs: number, nowMs: number): void {
+    if (wallMs <= nowMs) return
+    this.#deadlineMs = Math.min(this.#deadlineMs, this.#deps.clock.monotonicMs() + wallMs - nowMs)
   }
 
   #lock(firstOffset: number, lastOffset: number, budget: FetchBudget, untilMs: number): void {
@@ -183,6 +272,7 @@ export class SharePartition {
     const { memberId, keepsLocks } = budget
     if (keepsLocks) this.#keepers.add(memberId)
     this.#hasNewLocks ||= keepsLocks
+    this.#keyed?.turns.onTurnEnded(firstOffset, lastOffset, true)
     this.#flight.update(firstOffset, lastOffset, AVAILABLE, (range) => {
       probe.delivered += sizeOf(range)
       if (range.deliveryCount > 0) probe.redelivered += sizeOf(range)
@@ -204,19 +294,19 @@ export class SharePartition {
     const flight = this.#flight
     if (flight.count(AVAILABLE) === 0) return undefined
     const { ranges } = flight
+    const scannedTo = this.isKeyed ? flight.endOffset : this.#scannedTo
     for (let i = flight.indexOf(offset); i < ranges.length; i++) {
       const range = ranges[i]!
-      if (range.firstOffset >= this.#scannedTo) break
+      if (range.firstOffset >= scannedTo) break
       if (range.deliveryState !== AVAILABLE) continue
       if (range.dueMs > nowMs) {
-        const dueAtMs = this.#deps.clock.monotonicMs() + range.dueMs - nowMs
-        this.#deadlineMs = Math.min(this.#deadlineMs, dueAtMs)
+        this.#wakeAt(range.dueMs, nowMs)
         continue
       }
       // Two suspects in one process would both be blamed if one of them crashed it.
       if (this.#isSuspect(range, range.deliveryCount + 1) && budget.holdsSuspect()) continue
       const firstOffset = Math.max(offset, range.firstOffset)
-      const lastOffset = Math.min(range.lastOffset, this.#scannedTo - 1)
+      const lastOffset = Math.min(range.lastOffset, scannedTo - 1)
       if (firstOffset <= lastOffset) return { ...range, firstOffset, lastOffset }
     }
     return undefined
@@ -262,12 +352,11 @@ export class SharePartition {
     )
   }
 
-  /** Returns the offset of the next record to scan. Only available and held records need it. */
+  /** Returns the offset of the next record to scan. Only unfinished records need it. */
   #nextToScan(): number {
     const flight = this.#flight
-    const offset = Math.max(this.#scannedTo, flight.startOffset)
-    const range = flight.ranges[flight.indexOf(offset)]
-    return range !== undefined && isFinished(range.deliveryState) ? range.lastOffset + 1 : offset
+    const range = flight.ranges[flight.indexOf(this.#scannedTo)]
+    return Math.max(this.#scannedTo, range?.firstOffset ?? flight.endOffset)
   }
 
   /** Scans one batch, or as much of it as fits in the window. Returns false if nothing was done. */
@@ -275,14 +364,9 @@ export class SharePartition {
     const flight = this.#flight
     const firstOffset = Math.max(this.#nextToScan(), log.startOffset)
     const { inFlightMax } = this.#settings
-    const active = flight.active + this.#keys.storing
-    const room = Math.min(inFlightMax - active, this.#waitingRoom)
+    const room = Math.min(inFlightMax - flight.active, RETRYING_MAX - flight.retrying)
     const isNew = firstOffset >= flight.endOffset
     if (isNew && room <= 0) return false
-    if (this.#keysRead >= KEYS_PER_ACQUISITION) {
-      log.defer()
-      return false
-    }
     const batch = log.batchAt(firstOffset)
     if (batch === undefined) return false
     let { lastOffset } = batch
@@ -295,23 +379,37 @@ export class SharePartition {
     }
     this.#scannedTo = lastOffset + 1
     this.#archiveHoles(batch, firstOffset, lastOffset)
-    if (batch.bytes !== undefined) this.#applyRules(batch, firstOffset, lastOffset)
+    if (batch.bytes !== undefined) this.#applyDelay(batch, firstOffset, lastOffset)
     return true
   }
 
-  /** Applies the delivery delay and the ordering by key to records that were just scanned. */
-  #applyRules(batch: LogBatch, firstOffset: number, lastOffset: number): void {
-    const flight = this.#flight
-    const { deliveryDelayMs, isOrderedByKey } = this.#settings
-    const dueMs = deliveryDelayMs > 0 ? batch.maxTimestampMs + deliveryDelayMs : 0
-    flight.update(firstOffset, lastOffset, AVAILABLE, (range) => {
-      if (range.deliveryCount > 0 || range.cause === POSTPONED) return
-      range.dueMs = Math.min(dueMs, Number.MAX_SAFE_INTEGER)
+  /** Returns the time before which the records of a batch are not delivered, or 0. */
+  #dueMsOf(batch: LogBatch): number {
+    const { deliveryDelayMs } = this.#settings
+    if (deliveryDelayMs === 0) return 0
+    return Math.min(batch.maxTimestampMs + deliveryDelayMs, Number.MAX_SAFE_INTEGER)
+  }
+
+  #applyDelay(batch: LogBatch, firstOffset: number, lastOffset: number): void {
+    const dueMs = this.#dueMsOf(batch)
+    this.#flight.update(firstOffset, lastOffset, AVAILABLE, (range) => {
+      if (isUndelivered(range)) range.dueMs = dueMs
     })
-    if (!isOrderedByKey) return
-    const records = batch.records() ?? []
-    this.#keys.add(records.filter(({ offset }) => offset >= firstOffset && offset <= lastOffset))
-    this.#keysRead += records.length
+  }
+
+  /** Withholds records of one range that have had their turn before they are due. */
+  #delay(batch: LogBatch, firstOffset: number, lastOffset: number, nowMs: number): boolean {
+    const dueMs = this.#dueMsOf(batch)
+    if (dueMs <= nowMs || !isUndelivered(this.#flight.at(firstOffset)!)) return false
+    this.#keyed!.turns.onTurnEnded(firstOffset, lastOffset, false)
+    this.#flight.update(firstOffset, lastOffset, AVAILABLE, (range) => this.#await(range, dueMs))
+    return true
+  }
+
+  /** Lets an available range be delivered from `dueMs` on. */
+  #await(range: Range, dueMs: number): void {
+    range.dueMs = dueMs
+    this.#keyed?.withhold(range)
   }
 
   /** Archives the offsets that have no record to deliver. Returns true if there were any. */
@@ -334,9 +432,16 @@ export class SharePartition {
   #archiveDeleted(logStartOffset: number): void {
     const flight = this.#flight
     const before = flight.unfinished + Math.max(0, logStartOffset - flight.endOffset)
+    const waiting = this.#keyed?.dropBelow(logStartOffset) ?? 0
     this.#archiveMissing(0, logStartOffset - 1)
-    this.#deps.probe.deleted += before - flight.unfinished
-    this.losses.deleted += before - flight.unfinished
+    const count = waiting + before - flight.unfinished
+    if (count > 0) this.#onDeleted(count)
+  }
+
+  #onDeleted(count: number): void {
+    this.#deps.probe.deleted += count
+    this.losses.deleted += count
+    this.#hasChanges = true
   }
 
   /** Archives offsets that are not in the log. A record that is held stays with its holder. */
@@ -345,9 +450,7 @@ export class SharePartition {
     for (const state of [WITHHELD, AVAILABLE]) {
       this.#flight.update(firstOffset, lastOffset, state, (one) => this.#settle(one, ARCHIVED))
     }
-    if (lastOffset < this.#flight.endOffset) return
     this.#flight.extend(lastOffset, ARCHIVED)
-    this.#hasChanges = true
   }
 
   /** Applies all acknowledgements, or none of them if one names a record that is not held. */
@@ -398,10 +501,10 @@ export class SharePartition {
     const isPromise = type === 'renew' || type === 'accept'
     if (isPromise && firstOffset < flight.startOffset) return notHeld(firstOffset)
     if (lastOffset >= flight.endOffset) return notHeld(Math.max(firstOffset, flight.endOffset))
-    for (let i = flight.indexOf(firstOffset); i < flight.ranges.length; i++) {
-      const range = flight.ranges[i]!
-      if (range.firstOffset > lastOffset) break
-      if (range.holder !== memberId) return notHeld(Math.max(firstOffset, range.firstOffset))
+    for (let offset = Math.max(firstOffset, flight.startOffset); offset <= lastOffset;) {
+      const range = flight.at(offset)
+      if (range?.holder !== memberId) return notHeld(offset)
+      offset = range.lastOffset + 1
     }
     return undefined
   }
@@ -503,14 +606,14 @@ export class SharePartition {
       range.deliveryCount = deliveryLimit
     }
     range.cause = cause
-    range.dueMs = waitMs > 0 ? clock.nowMs() + waitMs : 0
+    this.#await(range, waitMs > 0 ? clock.nowMs() + waitMs : 0)
   }
 
   #postpone(range: Range, delayMs: number): void {
     this.#settle(range, AVAILABLE)
     range.deliveryCount--
     range.cause = POSTPONED
-    range.dueMs = delayMs > 0 ? this.#deps.clock.nowMs() + delayMs : 0
+    this.#await(range, delayMs > 0 ? this.#deps.clock.nowMs() + delayMs : 0)
   }
 
   #giveUp(range: Range, cause: number): void {
@@ -545,16 +648,40 @@ export class SharePartition {
 
   /** Applies changed settings to the records that are in flight. */
   #refreshSettings(): void {
+    const flight = this.#flight
     const before = this.#settings
-    this.#settings = this.#deps.settings()
-    const { deliveryDelayMs, isOrderedByKey, retryBackoffMs, retryBackoffMaxMs } = this.#settings
+    const settings = this.#deps.settings()
+    this.#settings = settings
+    if (!settings.isKeyed && this.#keyed?.isEmpty) {
+      this.#keyed = undefined
+      this.#scannedTo = flight.startOffset
+      flight.update(0, flight.endOffset - 1, WITHHELD, (range) => {
+        range.deliveryState = AVAILABLE
+      })
+    }
+    if (settings === before) return
+    if (settings.isKeyed && this.#keyed === undefined) {
+      this.#keyed = new KeyedBacklog(this.#deps.clock, flight, settings)
+      this.#keyed.awaitWrite()
+      this.#hasChanges = true
+    }
+    this.#keyed?.configure(settings)
+    const { deliveryDelayMs, retryBackoffMs, retryBackoffMaxMs } = settings
     if (retryBackoffMs < before.retryBackoffMs || retryBackoffMaxMs < before.retryBackoffMaxMs) {
       this.#limitBackoffs()
     }
-    if (deliveryDelayMs === before.deliveryDelayMs && isOrderedByKey === before.isOrderedByKey) {
-      return
-    }
-    this.#keys.clear()
-    this.#scannedTo = this.#flight.startOffset
+    if (deliveryDelayMs !== before.deliveryDelayMs) this.#forgetDelays()
   }
+
+  /** Makes each record that has not been delivered get its delay from the present settings. */
+  #forgetDelays(): void {
+    this.#scannedTo = this.#flight.startOffset
+    this.#flight.update(0, this.#flight.endOffset - 1, WITHHELD, (range) => {
+      if (isUndelivered(range)) range.dueMs = Math.min(range.dueMs, DUE_NOW)
+    })
+  }
+}
+
+function isUndelivered({ deliveryCount, cause }: Range): boolean {
+  return deliveryCount === 0 && cause !== POSTPONED
 }

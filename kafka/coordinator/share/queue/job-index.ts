@@ -12,6 +12,7 @@ import { countWhile } from '../../../../base/sorted.ts'
 export interface IndexedJob {
   readonly offset: number
   readonly token: number
+  readonly keyId: number
   readonly isDelayed: boolean
   /** When a delayed job is due, or until when any other job is remembered at least. */
   readonly timeMs: number
@@ -30,6 +31,7 @@ export class JobIndex {
   #words = new Int32Array(0)
   #offsets = new Float64Array(0)
   #times = new Float64Array(0)
+  #keyIds = new Float64Array(0)
   /** An open-addressing hash table of slots plus one. */
   #table = new Uint32Array(1)
   /** A binary heap of the delayed slots, by time and then by offset. */
@@ -71,6 +73,7 @@ export class JobIndex {
     this.#words[slot * WORDS + 3] = job.token
     this.#offsets[slot] = job.offset
     this.#times[slot] = job.timeMs
+    this.#keyIds[slot] = job.keyId
     this.#states[slot] = job.isDelayed ? DELAYED : QUEUED
     this.#table[cell] = slot + 1
     this.#size++
@@ -105,6 +108,14 @@ export class JobIndex {
     return found
   }
 
+  countDelayed(keyId: number): number {
+    let count = 0
+    for (let slot = 0; slot < this.#used; slot++) {
+      if (this.#keyIds[slot] === keyId && this.#states[slot] === DELAYED) count++
+    }
+    return count
+  }
+
   /** Changes when the delayed jobs at these offsets are due. */
   postpone(offsets: readonly number[], dueMs: number): void {
     for (const offset of offsets) {
@@ -116,11 +127,15 @@ export class JobIndex {
   }
 
   /** Removes the jobs for which `test` is true, and frees memory if most are gone. */
-  removeIf(test: (offset: number, isDelayed: boolean, timeMs: number) => boolean): void {
+  removeIf(
+    test: (offset: number, isDelayed: boolean, timeMs: number, keyId: number) => boolean,
+  ): void {
     for (let slot = 0; slot < this.#used; slot++) {
       const state = this.#states[slot]
       if (state === REMOVED) continue
-      if (test(this.#offsets[slot]!, state === DELAYED, this.#times[slot]!)) this.#remove(slot)
+      const offset = this.#offsets[slot]!
+      if (test(offset, state === DELAYED, this.#times[slot]!, this.#keyIds[slot]!))
+        this.#remove(slot)
     }
     if (this.#states.length > CAPACITY_MIN + 4 * this.#size) this.#rebuild()
   }
@@ -128,6 +143,7 @@ export class JobIndex {
   #jobAt(slot: number): IndexedJob {
     return {
       offset: this.#offsets[slot]!,
+      keyId: this.#keyIds[slot]!,
       token: this.#words[slot * WORDS + 3]!,
       isDelayed: this.#states[slot] === DELAYED,
       timeMs: this.#times[slot]!,
@@ -159,12 +175,13 @@ export class JobIndex {
 
   #rebuild(): void {
     const [states, words, offsets, times] = [this.#states, this.#words, this.#offsets, this.#times]
-    const used = this.#used
+    const [used, keyIds] = [this.#used, this.#keyIds]
     const capacity = Math.max(CAPACITY_MIN, Math.ceil(this.#size * GROWTH))
     this.#states = new Uint8Array(capacity)
     this.#words = new Int32Array(capacity * WORDS)
     this.#offsets = new Float64Array(capacity)
     this.#times = new Float64Array(capacity)
+    this.#keyIds = new Float64Array(capacity)
     this.#table = new Uint32Array(2 ** Math.ceil(Math.log2(capacity * GROWTH)))
     this.#heap = new Uint32Array(capacity)
     this.#heapSize = 0
@@ -177,6 +194,7 @@ export class JobIndex {
       this.#states[slot] = states[old]!
       this.#offsets[slot] = offsets[old]!
       this.#times[slot] = times[old]!
+      this.#keyIds[slot] = keyIds[old]!
       if (states[old] === DELAYED) this.#push(slot)
     }
   }

@@ -14,6 +14,7 @@ describe('kafka/coordinator/share/queue', () => {
       assert.deepEqual(index.get(id), model.get(id))
       const job = {
         offset,
+        keyId: random.below(5),
         token: -offset - 1,
         isDelayed: offset % 3 > 0,
         timeMs: random.below(99),

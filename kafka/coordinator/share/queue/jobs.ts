@@ -25,6 +25,7 @@ import {
   UNCLAIM,
   UNSCHEDULE,
 } from '../../../../base/wire/messages/1000-queue-jobs.ts'
+import { keyIdOf } from '../../../../base/wire/queue/key-id.ts'
 import { Claims } from './claims.ts'
 import { type IndexedJob, JobIndex } from './job-index.ts'
 import type { Progress } from './progress.ts'
@@ -67,6 +68,8 @@ interface Schedule extends Timing {
 }
 
 const LOOKUPS = [ADD, FIND, REPLAY]
+/** The key ID of a control record, which has no position to wait behind. */
+const NO_RECORD = -1
 const SCHEDULES_MAX = 1000
 /** A finished job is remembered for longer than a client retries the request that added it. */
 const RETRY_MS = 70_000
@@ -121,10 +124,12 @@ export class Jobs {
 
   replay(step: Step, offset: number, timestampMs: number): void {
     const { kind, id, token, dueMs, cron, timeZone, everyMs } = step
-    if (kind === DELAYED) this.index.set(id, { offset, token, isDelayed: true, timeMs: dueMs })
+    const keyId = keyIdOf(step.key)
+    if (kind === DELAYED)
+      this.index.set(id, { offset, token, keyId, isDelayed: true, timeMs: dueMs })
     if (kind === QUEUED || kind === REPLAYED) {
       const timeMs = timestampMs + (kind === QUEUED ? RETRY_MS : UNCONFIRMED_MS)
-      this.index.set(id, { offset, token, isDelayed: false, timeMs })
+      this.index.set(id, { offset, token, keyId, isDelayed: false, timeMs })
     }
     if (kind === CANCELLED) this.index.set(id, undefined)
     if (kind === SCHEDULED)
@@ -141,7 +146,7 @@ export class Jobs {
     if (ticked) this.schedules.set(id, { ...ticked, nextMs: dueMs })
     const jobId = kind === TICKED ? sharedIdOf(step) : undefined
     if (jobId !== undefined)
-      this.index.set(jobId, { offset, token: 0, isDelayed: false, timeMs: timestampMs })
+      this.index.set(jobId, { offset, token: 0, keyId, isDelayed: false, timeMs: timestampMs })
     if (isJob(step)) return
     const last = this.#controlRuns.at(-1)
     if (last?.[1] === offset) last[1]++
@@ -277,10 +282,11 @@ export class Jobs {
   forgetFinished(progress: Progress, earliestOffset: number, nowMs: number): void {
     this.#claims.expire(nowMs)
     this.index.removeIf(
-      (offset, isDelayed, timeMs) => !isDelayed && nowMs > timeMs && progress.isFinished(offset),
+      (offset, isDelayed, timeMs, keyId) =>
+        !isDelayed && nowMs > timeMs && progress.isFinished(offset, keyId),
     )
     this.#controlRuns = this.#controlRuns.filter(
-      ([, toOffset]) => toOffset > earliestOffset && !progress.isFinished(toOffset - 1),
+      ([, toOffset]) => toOffset > earliestOffset && !progress.isFinished(toOffset - 1, NO_RECORD),
     )
   }
 
@@ -294,9 +300,12 @@ export class Jobs {
   }
 }
 
-function isOver({ offset, isDelayed }: IndexedJob, situation: Omit<Situation, 'room'>): boolean {
+function isOver(
+  { offset, isDelayed, keyId }: IndexedJob,
+  situation: Omit<Situation, 'room'>,
+): boolean {
   const { earliestOffset, progress } = situation
-  return offset < earliestOffset || (!isDelayed && progress?.isFinished(offset) === true)
+  return offset < earliestOffset || (!isDelayed && progress?.isFinished(offset, keyId) === true)
 }
 
 function done(existed: boolean, step?: Step): Outcome {

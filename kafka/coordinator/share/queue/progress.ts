@@ -1,5 +1,7 @@
 /** How far the share groups of a queue have got in one partition, by their stored state. */
+
 import { GROUP_ID_NOT_FOUND, NONE } from '../../../../base/wire/errors.ts'
+import { NO_POSITION } from '../key-positions.ts'
 import {
   NO_START_OFFSET,
   operation,
@@ -8,9 +10,13 @@ import {
   SUMMARIZE,
 } from '../operations.ts'
 import type { ShareKey } from '../records.ts'
-import { AVAILABLE, indexOfOffset, isFinished, sizeOf } from '../state-batches.ts'
+import { AVAILABLE, indexOfOffset, isFinished, type StateBatch, sizeOf } from '../state-batches.ts'
 
-type GroupState = Pick<StateResult, 'startOffset' | 'batches'> & { readonly groupId?: string }
+interface GroupState extends Pick<StateResult, 'startOffset' | 'batches' | 'keyStates'> {
+  readonly groupId?: string
+  /** The positions of `keyStates` by key ID, once they have been needed. */
+  positions?: Map<number, number>
+}
 
 export class Progress {
   readonly #groups: readonly GroupState[]
@@ -40,7 +46,7 @@ export class Progress {
         const { groupId } = key
         if (own !== undefined) return [{ ...own, groupId }]
         const first = key.partition > 0 && (await started({ ...key, partition: 0 }))
-        return first ? [{ startOffset: 0, batches: [], groupId }] : []
+        return first ? [{ startOffset: 0, batches: [], keyStates: [], groupId }] : []
       }),
     )
     return isKnown ? new Progress(groups.flat()) : undefined
@@ -65,28 +71,42 @@ export class Progress {
     return this.#groups.find((one) => one.startOffset === startOffset)?.groupId
   }
 
-  /** Whether there are groups, and all of them have finished the record. */
-  isFinished(offset: number): boolean {
-    for (const group of this.#groups) if (!hasFinished(group, offset)) return false
+  /** Whether there are groups, and all of them have finished the record, which has this key. */
+  isFinished(offset: number, keyId: number): boolean {
+    for (const group of this.#groups) if (!hasFinished(group, offset, keyId)) return false
     return this.hasGroups
   }
 
   /** Returns a group that has not finished a record which another group has. */
-  laggingGroupAt(offset: number): string | undefined {
-    if (!this.#groups.some((one) => hasFinished(one, offset))) return undefined
-    return this.#groups.find((one) => !hasFinished(one, offset))?.groupId
+  laggingGroupAt(offset: number, keyId: number): string | undefined {
+    if (!this.#groups.some((one) => hasFinished(one, offset, keyId))) return undefined
+    return this.#groups.find((one) => !hasFinished(one, offset, keyId))?.groupId
+  }
+
+  /** Returns what the first group is doing with an unfinished record. */
+  stateOf(offset: number, nowMs: number): 'waiting' | 'running' | 'retrying' {
+    const batch = batchAt(this.#groups[0]?.batches ?? [], offset)
+    if (batch?.deliveryState !== AVAILABLE) return 'waiting'
+    return batch.holder !== '' ? 'running' : batch.dueMs > nowMs ? 'retrying' : 'waiting'
+  }
+
+  /** The unfinished records of the first group that `countUnfinished` leaves out. */
+  get waitingCount(): number {
+    return this.#groups[0]?.keyStates[0]?.waitingCount ?? 0
   }
 
   /** Counts the offsets in [fromOffset, toOffset) that the first group has not finished. */
   countUnfinished(fromOffset: number, toOffset: number): number {
-    const { startOffset = 0, batches = [] } = this.#groups[0] ?? {}
+    const { startOffset = 0, batches = [], keyStates: [keys] = [] } = this.#groups[0] ?? {}
     const from = Math.max(fromOffset, startOffset)
-    let count = Math.max(0, toOffset - from)
-    for (let i = indexOfOffset(batches, from); count > 0 && i < batches.length; i++) {
+    // With key positions, the batches are the unfinished offsets below `countedTo`.
+    let count = Math.max(0, toOffset - Math.max(from, keys?.countedTo ?? 0))
+    for (let i = indexOfOffset(batches, from); from < toOffset && i < batches.length; i++) {
       const { firstOffset, lastOffset, deliveryState } = batches[i]!
       if (firstOffset >= toOffset) break
-      if (!isFinished(deliveryState)) continue
-      count -= Math.min(lastOffset + 1, toOffset) - Math.max(firstOffset, from)
+      const overlap = Math.min(lastOffset + 1, toOffset) - Math.max(firstOffset, from)
+      if (keys !== undefined) count += overlap
+      else if (isFinished(deliveryState)) count -= overlap
     }
     return count
   }
@@ -103,8 +123,18 @@ export class Progress {
   }
 }
 
-function hasFinished({ startOffset, batches }: GroupState, offset: number): boolean {
-  if (offset < startOffset) return true
+function batchAt(batches: readonly StateBatch[], offset: number): StateBatch | undefined {
   const batch = batches[indexOfOffset(batches, offset)]
-  return batch !== undefined && batch.firstOffset <= offset && isFinished(batch.deliveryState)
+  return batch !== undefined && batch.firstOffset <= offset ? batch : undefined
+}
+
+function hasFinished(group: GroupState, offset: number, keyId: number): boolean {
+  if (offset < group.startOffset) return true
+  const batch = batchAt(group.batches, offset)
+  if (batch !== undefined) return isFinished(batch.deliveryState)
+  const [state] = group.keyStates
+  if (state === undefined || offset >= state.frontier) return false
+  group.positions ??= new Map(state.keys.map((key) => [key.keyId, key.position]))
+  const position = group.positions.get(keyId) ?? NO_POSITION
+  return position === NO_POSITION || offset < position
 }

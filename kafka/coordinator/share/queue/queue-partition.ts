@@ -203,7 +203,7 @@ export class QueuePartition {
         return LOADING
       }
       if (step !== undefined) pending.set(one.id, { step, at: results.length })
-      if (result.existed && progress !== undefined) this.#reportHeldId(one, result.offset, progress)
+      if (result.existed && progress !== undefined) this.#reportHeldId(one, progress)
       results.push(result)
     }
     append()
@@ -212,8 +212,9 @@ export class QueuePartition {
   }
 
   /** A group that is no longer used would otherwise block IDs without a trace. */
-  #reportHeldId(one: JobOperation, offset: number, progress: Progress): void {
-    const group = this.jobs.needsProgress(one) ? progress.laggingGroupAt(offset) : undefined
+  #reportHeldId(one: JobOperation, progress: Progress): void {
+    const job = this.jobs.needsProgress(one) ? this.jobs.index.get(one.id) : undefined
+    const group = job && progress.laggingGroupAt(job.offset, job.keyId)
     if (group === undefined) return
     this.#heldIdLine.write(this.#deps.clock, () => {
       this.#deps.logger.warn(

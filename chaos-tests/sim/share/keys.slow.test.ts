@@ -1,0 +1,110 @@
+/** What a program can ask and set about the keys of its queue, on a simulated node. */
+import assert from 'node:assert/strict'
+import { longestBacklogs } from '../../../libraries/client/admin/queues.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import { string } from '../../../libraries/client/topics/codec.ts'
+import { Reject, RetryAfter } from '../../../libraries/queue/job.ts'
+import type { Operated } from '../scenarios/operated-cluster.ts'
+import { playQueues, SimQueue } from './sim-queue.ts'
+
+function scenario(name: string, play: (all: Operated, q: SimQueue) => Promise<void>): void {
+  it(name, () => playQueues(name, async (all) => play(all, await SimQueue.open(all)))).timeout('2m')
+}
+
+const addAll = (all: Operated, q: SimQueue, keys: Iterable<string>) =>
+  all.ask(Promise.all([...keys].map((key, at) => q.add(`${key}${at}`, { key }))))
+
+describe('chaos-tests/sim: the keys of a queue', () => {
+  scenario('counts by key before, with and after its workers', async (all, q) => {
+    await addAll(all, q, 'abababacaa')
+    await all.ask(q.add('later', { key: 'a', delay: '1d' }))
+    const countsOf = (key: string) => all.ask(q.inspect().counts({ key }))
+    const longest = async () => {
+      const source = { queue: q.name, group: q.name }
+      const { keys } = await all.ask(longestBacklogs(remoteRequests(q.client), source, 2))
+      return keys.map(({ key, waiting, retrying }) => `${key} ${waiting} ${retrying}`)
+    }
+    assert.deepEqual(await countsOf('a'), { waiting: 6, delayed: 1, running: 0, failed: 0 })
+    assert.deepEqual(await longest(), ['a 6 0', 'b 3 0'])
+    const worker = await q.work({ concurrency: 9, concurrencyPerKey: 2 }, (_, { key }) => {
+      if (key === 'a') throw new RetryAfter('1h')
+      if (key === 'c') throw new Reject('no')
+    })
+    for (const isWorking of [true, false]) {
+      if (!isWorking) await worker.close()
+      await all.cluster.sim.runFor(2000)
+      assert.deepEqual(await countsOf('a'), { waiting: 4, delayed: 3, running: 0, failed: 0 })
+      assert.deepEqual(await countsOf('c'), { waiting: 0, delayed: 0, running: 0, failed: 1 })
+      assert.deepEqual(await q.counts(), { waiting: 4, delayed: 3, running: 0, failed: 1 })
+      assert.deepEqual(await longest(), ['a 4 2'])
+    }
+  })
+
+  scenario('frees the ID of a job that has overtaken a backlog, and no other', async (all, q) => {
+    const add = (id: string) => all.ask(q.add(id, { id, key: id[0]! }))
+    for (const id of ['a1', 'a2', 'b1']) await add(id)
+    await q.work({ ordering: 'key' }, (_, { key }) => {
+      if (key === 'a') throw new RetryAfter('1h')
+    })
+    await all.cluster.sim.runFor(2000)
+    const again = [await add('a1'), await add('a2'), await add('b1')]
+    assert.deepEqual(
+      again.map((one) => one.isDuplicate === true),
+      [true, true, false],
+    )
+  })
+
+  scenario('lists, replays and discards the failed jobs of one key', async (all, q) => {
+    await addAll(all, q, 'abcabcabc')
+    const runs: string[] = []
+    let isFixed = false
+    await q.work({}, (job) => {
+      if (!isFixed) throw new Reject('no')
+      runs.push(job)
+    })
+    await q.drained()
+    isFixed = true
+    const jobs = q.inspect()
+    const failed = async (key?: string) =>
+      (await all.ask(jobs.deadLetters({ key }, string))).map(({ job }) => job)
+    assert.deepEqual(await failed('b'), ['b1', 'b4', 'b7'])
+    assert.equal((await all.ask(jobs.replay({ key: 'b', limit: 1 }))).replayed, 1)
+    const [b, c] = await all.ask(
+      Promise.all([jobs.replay({ key: 'b' }), jobs.discard({ key: 'c', limit: 2 })]),
+    )
+    assert.deepEqual([b.replayed, c], [2, 2])
+    assert.deepEqual(await failed(), ['a0', 'a3', 'a6', 'c8'])
+    assert.equal((await all.ask(jobs.replay({}))).replayed, 4)
+    await q.drained()
+    assert.deepEqual(runs.sort(), ['a0', 'a3', 'a6', 'b1', 'b4', 'b7', 'c8'])
+  })
+
+  scenario('passes the failed jobs of one key to a handler', async (all, q) => {
+    await addAll(all, q, 'ababab')
+    await q.work({}, () => Promise.reject(new Reject('no')))
+    await q.drained()
+    const handler = (job: string) => assert.notEqual(job, 'b3')
+    await assert.rejects(all.ask(q.inspect().replay({ key: 'b', handler }, string)), /1 of 3/)
+    const left = await all.ask(q.inspect().deadLetters({}, string))
+    assert.deepEqual(
+      left.map(({ job }) => job).sort(),
+      ['a0', 'a2', 'a4', 'b3'],
+    )
+  })
+
+  scenario('keeps the limits of keys that a later worker leaves out', async (all, q) => {
+    const limits = { concurrencyPerKey: 5, rateLimit: { max: 2, per: '1h', perKey: true } } as const
+    await (await q.work(limits, () => {})).close()
+    await addAll(all, q, 'aaaab')
+    const runs: string[] = []
+    // The window outlasts the state in memory, which is unloaded without workers.
+    for (const options of [{}, {}, { rateLimit: false }] as const) {
+      const worker = await q.work(options, (job) => runs.push(job))
+      await all.cluster.sim.runFor(5000)
+      await worker.close()
+      runs.push('|')
+    }
+    assert.equal(runs.join(' '), 'a0 b4 a1 | | a2 a3 |')
+    assert.ok(q.lines.some((line) => /keeps its concurrencyPerKey of 5/.test(line)))
+  })
+})

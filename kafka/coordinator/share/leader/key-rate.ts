@@ -1,0 +1,91 @@
+/**
+ * The sliding window of one key under `share.key.rate.limit.records`. A permit is asked for,
+ * stored, taken for a record, and used when that record is delivered.
+ *
+ * Invariant: only a stored permit is taken, and the next leader counts each stored permit as used,
+ * so no interval contains more deliveries than the limit.
+ */
+import type { StoredKey } from '../key-positions.ts'
+
+/** Used permits expire in this many steps per interval, which limits the size of the window. */
+const STEPS = 50
+/** One write reserves at most this part of the limit, which a failover can then waste. */
+const RESERVED_SHARE = 0.1
+
+export class KeyRate {
+  readonly #steps: { untilMs: number; count: number }[] = []
+  #used = 0
+  #asked = 0
+  #writing = 0
+  #reserved = 0
+  #taken = 0
+
+  /** Continues the window of an earlier leader. */
+  static of({ used, usedUntilMs, reserved }: StoredKey, nowMs: number, intervalMs: number) {
+    const rate = new KeyRate()
+    rate.#add(used, Math.min(usedUntilMs, nowMs + intervalMs))
+    rate.#add(reserved, nowMs + intervalMs)
+    return rate
+  }
+
+  /** When the oldest delivery leaves the window, or undefined if there is none. */
+  get expiryMs(): number | undefined {
+    return this.#steps[0]?.untilMs
+  }
+
+  expire(nowMs: number): void {
+    while ((this.#steps[0]?.untilMs ?? Number.POSITIVE_INFINITY) <= nowMs) {
+      this.#used -= this.#steps.shift()!.count
+    }
+  }
+
+  /** Applies an interval that may have been shortened. */
+  limit(untilMs: number): void {
+    for (const step of this.#steps) step.untilMs = Math.min(step.untilMs, untilMs)
+  }
+
+  take(max: number): 'taken' | 'needs-write' | 'full' {
+    const free = max - this.#used - this.#taken
+    if (free <= 0) return 'full'
+    if (this.#reserved === 0) {
+      if (this.#writing === 0) this.#asked = Math.min(free, Math.ceil(max * RESERVED_SHARE))
+      return 'needs-write'
+    }
+    this.#reserved--
+    this.#taken++
+    return 'taken'
+  }
+
+  use(nowMs: number, intervalMs: number): void {
+    const stepMs = Math.ceil(intervalMs / STEPS)
+    this.#taken--
+    this.#add(1, Math.ceil((nowMs + intervalMs) / stepMs) * stepMs)
+  }
+
+  /** Returns a taken permit whose record has not been delivered. */
+  refund(): void {
+    this.#taken--
+    this.#reserved++
+  }
+
+  /** Returns the fields for a write that begins. */
+  onWriting(): Pick<StoredKey, 'used' | 'usedUntilMs' | 'reserved'> {
+    this.#writing += this.#asked
+    this.#asked = 0
+    const reserved = this.#writing + this.#reserved + this.#taken
+    return { used: this.#used, usedUntilMs: this.#steps.at(-1)?.untilMs ?? 0, reserved }
+  }
+
+  onStored(): void {
+    this.#reserved += this.#writing
+    this.#writing = 0
+  }
+
+  #add(count: number, untilMs: number): void {
+    if (count === 0) return
+    const last = this.#steps.at(-1)
+    if (last !== undefined && last.untilMs >= untilMs) last.count += count
+    else this.#steps.push({ untilMs, count })
+    this.#used += count
+  }
+}

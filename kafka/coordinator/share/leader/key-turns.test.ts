@@ -1,0 +1,158 @@
+import assert from 'node:assert/strict'
+import { FENCED_STATE_EPOCH } from '../../../../base/wire/errors.ts'
+import { WRITE } from '../operations.ts'
+import { KEYS_MAX, UNPOSITIONED_MAX } from './keyed-backlog.ts'
+import { ORDERED, Queue, range } from './testing/queue-fixture.ts'
+
+const KEYED = { isKeyed: true }
+const takeOne = (queue: Queue) => queue.take('a', 1, true)
+
+describe('coordinator/share/key-turns', () => {
+  it('gives the next slot to a new key, behind any backlog', () => {
+    const queue = new Queue('s'.repeat(100_000), 1000, KEYED)
+    assert.deepEqual(queue.take('a', 3), [0, 1, 2])
+    queue.keys.push('a', 'a', 'b')
+    queue.scan()
+    const turns = range(1, 6).flatMap(() => takeOne(queue))
+    assert.deepEqual(turns, [100_000, 3, 100_002, 100_001, 4, 5])
+  })
+
+  it('keeps the order of the log in a plain share group', () => {
+    const queue = new Queue('sssa', 1)
+    assert.deepEqual(queue.take('a', 2), [0, 1])
+    queue.store()
+    assert.deepEqual(queue.stored.keyStates, [])
+  })
+
+  it('stores one position for a key, however its records lie between finished ones', () => {
+    const queue = new Queue('sa'.repeat(60_000), 1000, { isKeyed: true, keyConcurrency: 500 })
+    let held = 0
+    for (let taken = queue.take(); taken.length > 0; taken = queue.take()) {
+      const others = taken.filter((offset) => offset % 2 === 1)
+      held += taken.length - others.length
+      queue.ack('accept', others)
+    }
+    const { batches, keyStates, startOffset, finishedCount } = queue.stored
+    assert.deepEqual([held, batches.length, keyStates[0]!.keys.length], [500, 500, 1])
+    assert.deepEqual([startOffset, finishedCount], [0, 60_000])
+  })
+
+  it('serves other keys after a failover before it has read the backlog again', () => {
+    const queue = new Queue(`${'s'.repeat(50_000)}a`, 100, ORDERED)
+    assert.deepEqual(queue.take('slow', 1, true), [0])
+    assert.deepEqual(queue.drain(), [50_000])
+    queue.failOver()
+    queue.keys.push('s', 'a')
+    queue.reads = 3
+    queue.partition.scanKeys(queue)
+    queue.reads = 2
+    const budget = { isStrict: true, records: 9, bytes: 9, isUnused: true, keepsLocks: false }
+    const { acquired } = queue.partition.acquire(queue, {
+      ...budget,
+      memberId: 'a',
+      holdsSuspect: () => false,
+    })
+    assert.deepEqual(
+      acquired.map((one) => one.firstOffset),
+      [0, 50_002],
+    )
+  })
+
+  it('leaves room for other keys when the records of one keep failing', () => {
+    const queue = new Queue('s'.repeat(70_000), 1000, { ...KEYED, retryBackoffMs: 1000 })
+    let failed = 0
+    for (let taken = queue.take(); taken.length > 0; taken = queue.take()) {
+      queue.partition.acknowledge('a', [
+        { firstOffset: taken[0]!, lastOffset: taken.at(-1)!, type: 'release' },
+      ])
+      failed += taken.length
+    }
+    assert.deepEqual([failed, queue.partition.isWaitingFull], [50_000, true])
+    queue.pass(1000)
+    assert.deepEqual(takeOne(queue), [0])
+    queue.keys.push('a')
+    assert.deepEqual(takeOne(queue), [70_000])
+  })
+
+  it('delivers in the order of the log beyond its limit on keys', () => {
+    const queue = new Queue(range(1, KEYS_MAX + 10).map(String), 1000, KEYED)
+    queue.scan()
+    assert.deepEqual(
+      [queue.partition.inFlight.endOffset, queue.partition.isWaitingFull],
+      [KEYS_MAX, true],
+    )
+    assert.deepEqual(queue.drain(), range(0, KEYS_MAX + 9))
+    assert.equal(queue.partition.isWaitingFull, false)
+  })
+
+  it('divides the keys that a node can hold among its share-partitions', () => {
+    const keys = range(1, KEYS_MAX).map(String)
+    const queues = range(1, 8).map(() => new Queue(keys, 1000, KEYED))
+    for (const queue of queues) {
+      queue.scanBudget = queues[0]!.scanBudget
+      queue.load()
+      queue.scan()
+    }
+    const scanned = queues.map(({ partition }) => partition.inFlight.endOffset)
+    assert.deepEqual(scanned, [50_000, 50_000, 25_000, 12_500, 6250, 3125, 2000, 2000])
+  })
+
+  it('stores only batches, and looks less far ahead, until positions are allowed', () => {
+    const queue = new Queue(`sa${'s'.repeat(60_000)}b`, 1000, {
+      ...ORDERED,
+      storesPositions: false,
+    })
+    assert.deepEqual(queue.take('slow', 1, true), [0])
+    assert.deepEqual(queue.drain(), [1])
+    assert.deepEqual(
+      [queue.stored.keyStates, queue.partition.inFlight.endOffset],
+      [[], UNPOSITIONED_MAX + 1],
+    )
+    queue.configure({ storesPositions: true })
+    assert.deepEqual(queue.drain(), [60_002])
+    assert.equal(queue.stored.keyStates.length, 1)
+  })
+
+  it('ignores a repeated write, and rejects one that arrives after its successor', () => {
+    const queue = new Queue('ab', 1, KEYED)
+    queue.take()
+    const first = queue.partition.takeChanges()
+    queue.store(first)
+    queue.store(first)
+    queue.ack('accept', [1])
+    assert.equal(queue.perform(WRITE, first).errorCode, FENCED_STATE_EPOCH)
+    queue.load()
+    assert.deepEqual(queue.take(), [0])
+  })
+
+  it('delivers the new records at the offsets that an unclean election has truncated', () => {
+    const queue = new Queue('saaaaas', 1, ORDERED)
+    assert.deepEqual(queue.take('slow', 1, true), [0])
+    assert.deepEqual(queue.drain(4), [1, 2, 3, 4])
+    queue.keys.length = 2
+    queue.load()
+    queue.keys.push(...'aab')
+    assert.deepEqual(queue.take(), [0, 2, 4])
+    queue.failOver()
+    assert.deepEqual(queue.drain().sort(), [0, 2, 3, 4])
+  })
+
+  it('reports waiting records that were deleted while it had no leader', () => {
+    const queue = new Queue('ssssassss', 1, ORDERED)
+    assert.deepEqual(queue.take('slow', 1, true), [0])
+    assert.deepEqual(queue.drain(), [4])
+    queue.failOver()
+    queue.startOffset = 7
+    assert.deepEqual(queue.drain(), [7, 8])
+    assert.equal(queue.probe.deleted, 6)
+  })
+
+  it('delays the first delivery', () => {
+    const queue = new Queue('aab', 1, { ...KEYED, deliveryDelayMs: 500 })
+    assert.deepEqual(queue.take(), [])
+    queue.failOver()
+    assert.deepEqual(queue.take(), [])
+    queue.pass(500)
+    assert.deepEqual(queue.take(), [0, 1, 2])
+  })
+})

@@ -1,0 +1,457 @@
+/**
+ * Decides which record of a share-partition is delivered next, so that keys take turns (decision
+ * 70). A record is *waiting* until its first turn, and costs only a slot in a typed array. It is
+ * then *open* until its end is stored, and needs another turn for each retry.
+ *
+ * Invariants: the records of a key open in offset order. Under a limit of n, only the first n open
+ * records of a key get a turn. A successor therefore waits until the end of its predecessor is
+ * stored, and a failover can neither reorder the records of a key nor exceed its limit.
+ */
+import type { Clock } from '../../../../base/clock.ts'
+import { BoundedQueue } from '../../../../base/queue.ts'
+import { countWhile } from '../../../../base/sorted.ts'
+import { NO_KEY } from '../../../../base/wire/queue/key-id.ts'
+import { NO_POSITION, type StoredKey } from '../key-positions.ts'
+import { KeyRate } from './key-rate.ts'
+import { OffsetList, OffsetLists } from './offset-lists.ts'
+import type { KeyLimits } from './settings.ts'
+
+/** Limits the open records, each of which has a range in memory and a stored batch. */
+const OPEN_MAX = 60_000
+/** A key can have this multiple of the remaining room open, so that it never takes all of it. */
+const OPEN_FACTOR = 5
+/** Finding the first waiting offset visits at most this many keys for each opened record. */
+const VISITS_PER_RECORD = 8
+const VISITS_PER_WRITE = 500
+/** The limit on keys (keyed-backlog.ts) keeps every line far shorter. */
+const LINE_MAX = 2 ** 30
+const NO_RATE = { used: 0, usedUntilMs: 0, reserved: 0 }
+
+/** The list has the waiting records. */
+class Key extends OffsetList {
+  readonly id: number
+  /** The key's records from here on have not opened. Valid while it has any such record. */
+  position = 0
+  /** True while the log has waiting records of the key that its list lacks. */
+  isBehind = false
+  /** True if the coordinator has an entry for the key. */
+  isStored = false
+  isInLine = false
+  hasHadTurn = false
+  /** The open records, and those of them that wait for a turn, both in offset order. */
+  open: number[] | undefined
+  due: number[] | undefined
+  rate: KeyRate | undefined
+
+  constructor(id: number) {
+    super()
+    this.id = id
+  }
+
+  get hasWaiting(): boolean {
+    return this.length > 0 || this.isBehind
+  }
+}
+
+/** The records that have been given a turn, each list in offset order. */
+export interface Turns {
+  readonly opened: Float64Array
+  readonly retried: Float64Array
+}
+
+export interface KeyRecords {
+  readonly id: number
+  readonly waiting: number
+  /** Infinity if no record is waiting. */
+  readonly firstWaiting: number
+  readonly open: readonly number[]
+}
+
+export class KeyTurns {
+  /** True if a key waits for the next write. */
+  needsWrite = false
+  readonly #clock: Pick<Clock, 'nowMs'>
+  #limits: KeyLimits
+  readonly #keys = new Map<number, Key>()
+  readonly #lists = new OffsetLists()
+  readonly #byOpenOffset = new Map<number, Key>()
+  /** The line of the keys that have had no turn, and that of the others. The two alternate. */
+  readonly #newLine = new BoundedQueue<Key>(LINE_MAX)
+  readonly #oldLine = new BoundedQueue<Key>(LINE_MAX)
+  #wasNewLast = false
+  /** The keys that wait for room among the open records, and those that wait until a time. */
+  readonly #crowded = new Set<Key>()
+  readonly #sleeping = new Map<Key, number>()
+  #wakeMs = Number.POSITIVE_INFINITY
+  /** The records that have taken a permit, and have not been delivered yet. */
+  readonly #permitted = new Map<number, KeyRate>()
+  /** The keys whose position must be stored once the frontier passes it, in order of position. */
+  readonly #unplaced = new BoundedQueue<{ readonly key: Key; readonly position: number }>(LINE_MAX)
+  readonly #changed = new Set<Key>()
+  /** The finished open records whose end has yet to be written, and the write in flight. */
+  #ended: number[] = []
+  #writing = { ended: [] as number[], rated: [] as Key[] }
+  #behind: Key[] = []
+  #firstWaiting = Number.POSITIVE_INFINITY
+  #visits = 0
+
+  constructor(clock: Pick<Clock, 'nowMs'>, limits: KeyLimits, stored: readonly StoredKey[]) {
+    this.#clock = clock
+    this.#limits = limits
+    for (const one of stored) {
+      const key = this.#keyOf(one.keyId)
+      key.isStored = true
+      key.position = one.position
+      key.isBehind = one.position !== NO_POSITION
+      if (key.isBehind) this.#behind.push(key)
+      if (one.used + one.reserved > 0 && limits.keyRateLimit > 0) {
+        key.rate = KeyRate.of(one, clock.nowMs(), limits.keyRateIntervalMs)
+        // Otherwise each leader would count the reserved permits again.
+        if (one.reserved > 0) this.#changed.add(key)
+      }
+      this.#review(key)
+    }
+    this.#findFirstWaiting()
+  }
+
+  get keyCount(): number {
+    return this.#keys.size
+  }
+
+  get waitingCount(): number {
+    return this.#lists.size
+  }
+
+  get openCount(): number {
+    return this.#byOpenOffset.size
+  }
+
+  get isAnyBehind(): boolean {
+    return this.#behind.length > 0
+  }
+
+  get hasChangedKeys(): boolean {
+    return this.#changed.size > 0
+  }
+
+  /** False only if no record can have a turn. */
+  get mayHaveTurns(): boolean {
+    return this.#newLine.length + this.#oldLine.length > 0
+  }
+
+  /** True if a key is held back because too many records wait for a retry. */
+  get isCrowded(): boolean {
+    return this.#crowded.size > 0
+  }
+
+  /** The wall-clock time at which a rate limit next allows a turn. */
+  get wakeMs(): number {
+    return this.#wakeMs
+  }
+
+  /** No waiting record is below this offset. It is exact after a write, unless keys are many. */
+  get firstWaiting(): number {
+    return this.#lists.size > 0 || this.isAnyBehind ? this.#firstWaiting : Number.POSITIVE_INFINITY
+  }
+
+  /** Returns the first waiting record that lacks nothing but its turn, or Infinity. */
+  firstInLine(): number {
+    let offset = Number.POSITIVE_INFINITY
+    for (const key of this.#keys.values()) {
+      if (key.isInLine) offset = Math.min(offset, this.#lists.first(key))
+    }
+    return offset
+  }
+
+  has(keyId: number): boolean {
+    return this.#keys.has(keyId)
+  }
+
+  /** Yields all keys, or just one. */
+  *records(keyId?: number): Generator<KeyRecords> {
+    for (const key of keyId === undefined ? this.#keys.values() : [this.#keys.get(keyId)]) {
+      if (key === undefined) return
+      const { id, length: waiting, open = [] } = key
+      yield { id, waiting, firstWaiting: this.#lists.first(key), open }
+    }
+  }
+
+  configure(limits: KeyLimits): void {
+    const before = this.#limits
+    this.#limits = limits
+    const names = ['keyConcurrency', 'keyRateLimit', 'keyRateIntervalMs'] as const
+    if (names.every((name) => limits[name] === before[name])) return
+    const untilMs = this.#clock.nowMs() + (limits.keyRateLimit > 0 ? limits.keyRateIntervalMs : 0)
+    for (const key of this.#keys.values()) {
+      key.rate?.limit(untilMs)
+      this.#review(key)
+    }
+  }
+
+  /** Adds a record that an earlier leader has opened. They precede all waiting records. */
+  addOpen(offset: number, keyId: number): void {
+    this.#open(this.#keyOf(keyId), offset)
+  }
+
+  /** Adds a record from the frontier on. A key that is behind gets it from `addMissed`. */
+  addWaiting(offset: number, keyId: number): void {
+    const key = this.#keyOf(keyId)
+    if (key.isBehind) return
+    if (key.length === 0) {
+      if (this.#lists.size === 0 && !this.isAnyBehind) this.#firstWaiting = offset
+      key.position = offset
+      this.#unplaced.push({ key, position: offset })
+    }
+    this.#push(key, offset)
+  }
+
+  /** Adds a record if it is waiting, and its key is behind. */
+  addMissed(offset: number, keyId: number): void {
+    const key = this.#keys.get(keyId)
+    if (key?.isBehind && offset >= key.position) this.#push(key, offset)
+  }
+
+  /** Called once `addMissed` has seen every record that `addWaiting` has. */
+  onCaughtUp(): void {
+    for (const key of this.#behind.splice(0)) {
+      key.isBehind = false
+      if (key.length === 0) this.#changed.add(key)
+      this.#review(key)
+    }
+    this.#findFirstWaiting()
+  }
+
+  /** Drops the waiting records below an offset, and returns their number. */
+  dropBelow(offset: number): number {
+    if (this.firstWaiting >= offset) return 0
+    const before = this.#lists.size
+    for (const key of this.#keys.values()) {
+      if (!key.hasWaiting || key.position >= offset) continue
+      while (this.#lists.first(key) < offset) this.#lists.shift(key)
+      key.position = offset
+      this.#changed.add(key)
+      this.#review(key)
+    }
+    this.#findFirstWaiting()
+    return before - this.#lists.size
+  }
+
+  /** Called when an open record may be delivered again. */
+  onDue(offset: number): void {
+    const key = this.#byOpenOffset.get(offset)
+    if (key === undefined) return
+    key.due ??= []
+    key.due.splice(indexIn(key.due, offset), 0, offset)
+    this.#review(key)
+  }
+
+  /** Gives up to `count` records a turn. */
+  take(count: number): Turns {
+    const nowMs = this.#clock.nowMs()
+    if (nowMs >= this.#wakeMs) this.#wake(nowMs)
+    const opened: number[] = []
+    const retried: number[] = []
+    while (opened.length + retried.length < count && this.mayHaveTurns) {
+      const isNew = this.#newLine.length > 0 && (!this.#wasNewLast || this.#oldLine.length === 0)
+      const key = (isNew ? this.#newLine : this.#oldLine).shift()!
+      const offset = this.#nextOf(key)
+      key.isInLine = false
+      if (offset === undefined) this.#review(key)
+      if (offset === undefined || !this.#takePermit(key, offset, nowMs)) continue
+      if (offset === key.due?.[0]) retried.push(key.due.shift()!)
+      else {
+        opened.push(this.#lists.shift(key))
+        key.position = offset + 1
+        if (key.isStored || key.length > 0) this.#changed.add(key)
+        this.#open(key, offset)
+      }
+      this.#wasNewLast = isNew
+      key.hasHadTurn = true
+      this.#review(key)
+    }
+    this.#visits += VISITS_PER_RECORD * opened.length
+    return { opened: Float64Array.from(opened).sort(), retried: Float64Array.from(retried).sort() }
+  }
+
+  /** Called when the turn of some records ends, with their delivery or without one. */
+  onTurnEnded(firstOffset: number, lastOffset: number, isDelivered: boolean): void {
+    for (let offset = firstOffset; offset <= lastOffset && this.#permitted.size > 0; offset++) {
+      const rate = this.#permitted.get(offset)
+      if (rate === undefined) continue
+      const key = this.#byOpenOffset.get(offset)!
+      this.#permitted.delete(offset)
+      if (isDelivered) rate.use(this.#clock.nowMs(), this.#limits.keyRateIntervalMs)
+      else rate.refund()
+      this.#changed.add(key)
+      this.#review(key)
+    }
+  }
+
+  onFinished(firstOffset: number, lastOffset: number): void {
+    this.onTurnEnded(firstOffset, lastOffset, false)
+    for (let offset = firstOffset; offset <= lastOffset; offset++) {
+      const key = this.#byOpenOffset.get(offset)
+      if (key === undefined) continue
+      this.#ended.push(offset)
+      // Retention, for example, finishes records that wait for a turn.
+      if (key.due !== undefined) remove(key.due, offset)
+    }
+  }
+
+  /** Makes the next write contain every position below the frontier. */
+  storeAll(): void {
+    for (const key of this.#keys.values()) if (key.hasWaiting) this.#changed.add(key)
+  }
+
+  /** Returns the changed keys for a write that begins. No record from `frontier` on has opened. */
+  onWriting(frontier: number): StoredKey[] {
+    this.needsWrite = false
+    this.#writing.ended = this.#writing.ended.concat(this.#ended)
+    this.#ended = []
+    this.#visits += VISITS_PER_WRITE
+    if (this.#visits >= this.#keys.size) this.#findFirstWaiting()
+    while (this.#unplaced.length > 0 && this.#unplaced.peek()!.position < frontier) {
+      const { key } = this.#unplaced.shift()!
+      if (key.hasWaiting) this.#changed.add(key)
+    }
+    // A key that was deleted and has returned has two objects, of which the later one applies.
+    const stored = new Map<number, StoredKey>()
+    for (const { id: keyId, isStored: wasStored } of this.#changed) {
+      const key = this.#keys.get(keyId)
+      const position = key?.hasWaiting ? key.position : NO_POSITION
+      const { used, usedUntilMs, reserved } = key?.rate?.onWriting() ?? NO_RATE
+      const isStored = position !== NO_POSITION || used + reserved > 0
+      if (key !== undefined) key.isStored = isStored
+      if (key?.rate !== undefined) this.#writing.rated.push(key)
+      if (isStored || wasStored) stored.set(keyId, { keyId, position, used, usedUntilMs, reserved })
+    }
+    this.#changed.clear()
+    return [...stored.values()]
+  }
+
+  /** Called once the writes that have begun are stored. */
+  onStored(): void {
+    const { ended, rated } = this.#writing
+    this.#writing = { ended: [], rated: [] }
+    for (const key of rated) {
+      key.rate!.onStored()
+      this.#review(key)
+    }
+    for (const offset of ended) {
+      const key = this.#byOpenOffset.get(offset)!
+      this.#byOpenOffset.delete(offset)
+      remove(key.open!, offset)
+      this.#review(key)
+    }
+    if (ended.length === 0 || this.#crowded.size === 0) return
+    const crowded = [...this.#crowded]
+    this.#crowded.clear()
+    for (const key of crowded) this.#review(key)
+  }
+
+  #keyOf(keyId: number): Key {
+    let key = this.#keys.get(keyId)
+    if (key === undefined) {
+      key = new Key(keyId)
+      this.#keys.set(keyId, key)
+    }
+    return key
+  }
+
+  #push(key: Key, offset: number): void {
+    this.#lists.push(key, offset)
+    if (key.length === 1) this.#review(key)
+  }
+
+  #open(key: Key, offset: number): void {
+    if (key.open === undefined) key.open = [offset]
+    else key.open.push(offset)
+    this.#byOpenOffset.set(offset, key)
+  }
+
+  /** Returns the record that would get the key's turn, if its limit on open records allows one. */
+  #nextOf(key: Key): number | undefined {
+    const limit = (key.id !== NO_KEY && this.#limits.keyConcurrency) || Number.POSITIVE_INFINITY
+    const openCount = key.open?.length ?? 0
+    const due = key.due?.[0]
+    if (due !== undefined) return openCount <= limit || due < key.open![limit]! ? due : undefined
+    if (key.length === 0 || openCount >= limit) return undefined
+    if (openCount < OPEN_FACTOR * (OPEN_MAX - this.openCount)) return this.#lists.first(key)
+    this.#crowded.add(key)
+    return undefined
+  }
+
+  /** A key that gets no permit is reviewed again after the write or the wait that it needs. */
+  #takePermit(key: Key, offset: number, nowMs: number): boolean {
+    const { keyRateLimit } = this.#limits
+    if (keyRateLimit === 0 || key.id === NO_KEY) return true
+    key.rate ??= new KeyRate()
+    key.rate.expire(nowMs)
+    const result = key.rate.take(keyRateLimit)
+    if (result === 'taken') this.#permitted.set(offset, key.rate)
+    else if (result === 'full') this.#sleep(key)
+    else {
+      this.#changed.add(key)
+      this.needsWrite = true
+    }
+    return result === 'taken'
+  }
+
+  /** Puts a key in line if it can have a turn, and forgets it if nothing about it matters. */
+  #review(key: Key): void {
+    if (key.isInLine || this.#keys.get(key.id) !== key) return
+    if (this.#nextOf(key) !== undefined) {
+      key.isInLine = true
+      ;(key.hasHadTurn ? this.#oldLine : this.#newLine).push(key)
+    } else if (!key.hasWaiting && !key.open?.length) {
+      key.rate?.expire(this.#clock.nowMs())
+      if (this.#sleep(key)) return
+      this.#keys.delete(key.id)
+      if (key.isStored) this.#changed.add(key)
+    }
+  }
+
+  /** Waits until a delivery leaves the key's window. Returns false if the window is empty. */
+  #sleep(key: Key): boolean {
+    const untilMs = key.rate?.expiryMs
+    if (untilMs === undefined) return false
+    this.#sleeping.set(key, untilMs)
+    this.#wakeMs = Math.min(this.#wakeMs, untilMs)
+    return true
+  }
+
+  #wake(nowMs: number): void {
+    const woken: Key[] = []
+    this.#wakeMs = Number.POSITIVE_INFINITY
+    for (const [key, untilMs] of this.#sleeping) {
+      if (untilMs <= nowMs) woken.push(key)
+      else this.#wakeMs = Math.min(this.#wakeMs, untilMs)
+    }
+    for (const key of woken) {
+      this.#sleeping.delete(key)
+      this.#review(key)
+    }
+  }
+
+  #findFirstWaiting(): void {
+    this.#visits = 0
+    let first = Number.POSITIVE_INFINITY
+    for (const key of this.#keys.values()) {
+      if (key.length > 0) first = Math.min(first, this.#lists.first(key))
+      else if (key.isBehind) first = Math.min(first, key.position)
+    }
+    this.#firstWaiting = first
+  }
+}
+
+function indexIn(sorted: readonly number[], offset: number): number {
+  return countWhile(sorted.length, (at) => sorted[at]! < offset)
+}
+
+function remove(sorted: number[], offset: number): void {
+  if (sorted[0] === offset) sorted.shift()
+  else {
+    const at = indexIn(sorted, offset)
+    if (sorted[at] === offset) sorted.splice(at, 1)
+  }
+}
