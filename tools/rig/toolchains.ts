@@ -135,9 +135,11 @@ async function makeOnce(
 
 /** Returns the path of a Python interpreter that has the clients installed. */
 export async function preparePython(lock = 'python/requirements.txt'): Promise<string> {
-  requireCommands('python3')
-  const directory = await cached('python', [lock], async (target) => {
-    await mustRun('python3', ['-m', 'venv', join(target, 'venv')])
+  // The package lz4 has no wheel for a later Python.
+  const python = `python${readFileSync(join(REPOSITORY, '.python-version'), 'utf8').trim()}`
+  requireCommands(python)
+  const directory = await cached(python, [lock], async (target) => {
+    await mustRun(python, ['-m', 'venv', join(target, 'venv')])
     const options = ['--quiet', '--require-hashes', '--only-binary', ':all:']
     const file = join(COMPAT_SOURCES, lock)
     await mustRun(join(target, 'venv/bin/pip'), ['install', ...options, '-r', file])
