@@ -14,6 +14,7 @@ import { prepareKafkaLibs, Unavailable } from '../../tools/rig/toolchains.ts'
 import { attemptTests } from './testing/attempts.ts'
 import { completenessTests } from './testing/completeness.ts'
 import { groupTests, handlerTests } from './testing/consuming.ts'
+import { historyTests, resumeTests, tableTests } from './testing/current-state.ts'
 import { eventually, fixture, range } from './testing/fixture.ts'
 import { failureTests, positionTests, programTests } from './testing/guarantees.ts'
 import { lostResponseTests } from './testing/lost-responses.ts'
@@ -67,6 +68,9 @@ for (const peer of ['odradek', 'kafka'] satisfies Peer[]) {
     describe('transactions', () => transactionTests(brokers))
     describe('positions', () => positionTests(brokers))
     describe('completeness', () => completenessTests(brokers))
+    describe('tables', () => tableTests(brokers))
+    describe('the history of a key', () => historyTests(brokers))
+    describe('resumed reads', () => resumeTests(brokers))
     describe('failures', () => failureTests(brokers))
     describe('attempts', () => attemptTests(brokers))
     describe('programs', () => programTests(brokers))

@@ -8,6 +8,7 @@ import { accessOf, clusterOf } from '../../libraries/client/options/access.ts'
 import { queue } from '../../libraries/queue/queue.ts'
 import { startCluster, type TestCluster } from '../../testing/cluster.ts'
 import { completenessTests } from './testing/completeness.ts'
+import { historyTests, resumeTests, tableTests } from './testing/current-state.ts'
 import { eventually, fixture, range, sorted } from './testing/fixture.ts'
 import { positionTests, programTests } from './testing/guarantees.ts'
 import { lostResponseTests } from './testing/lost-responses.ts'
@@ -27,6 +28,9 @@ describe('odradek/client', () => {
   describe('transactions', () => transactionTests(brokers))
   describe('positions', () => positionTests(brokers))
   describe('completeness', () => completenessTests(brokers))
+  describe('tables', () => tableTests(brokers))
+  describe('the history of a key', () => historyTests(brokers))
+  describe('resumed reads', () => resumeTests(brokers))
   describe('programs', () => programTests(brokers))
   describe('admin', () => adminTests(brokers))
   describe('migration', () => migrationTests(brokers))

@@ -252,6 +252,7 @@ export function callsOf(target: Target, client: Client): Action[] {
     async read() {
       for await (const _ of client.read(input, { until: 'latest' })) break
     },
+    table: () => client.table(input),
     transactional: () => client.transactional(group).transaction((one) => one.send(input, record)),
   }
   const ofQueue: Calls<Queue<string>> = {

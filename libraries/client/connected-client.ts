@@ -10,14 +10,16 @@ import type { Admin } from './admin/types.ts'
 import type { Cluster } from './cluster.ts'
 import { runningAttempt } from './consume/attempt.ts'
 import { type ConsumerDeps, startConsumer } from './consume/group-consumer.ts'
+import { KeyHistories } from './consume/key-history.ts'
 import { read } from './consume/read.ts'
 import { ClientError, SendError } from './errors.ts'
 import type { Host } from './options/host.ts'
 import type { Child } from './parent.ts'
-import type { Partitioner } from './partitioner.ts'
+import { type Partitioner, partitionForKey } from './partitioner.ts'
 import { senderOf } from './produce/sender.ts'
 import { Transactions } from './produce/transactions.ts'
 import { BUFFER_BYTES, Producer, type ProducerOptions } from './producer.ts'
+import { openTable } from './table/table.ts'
 import type { Client, TransactionalOptions, TransactionalProducer } from './types.ts'
 
 export interface ClientDeps {
@@ -65,6 +67,7 @@ export class ConnectedClient implements Client {
   readonly send: Client['send']
   readonly #deps: ClientDeps
   readonly #consumerDeps: ConsumerDeps
+  readonly #histories: KeyHistories
   readonly #producerOptions: ProducerOptions
   /** The client's queues use it too. */
   readonly producer: Producer
@@ -97,6 +100,7 @@ export class ConnectedClient implements Client {
       keepAlive: deps.keepAlive,
       adopt: (child) => this.adopt(child),
     }
+    this.#histories = new KeyHistories(this.#consumerDeps, settings.partitioner ?? partitionForKey)
     this.#forgetSignals = host.onSignals(() => this.#flush(), 'flush')
     this.admin = adminOf(cluster, random)
     this.send = senderOf(cluster.clock, host.tracer, (topic, records) => {
@@ -115,7 +119,11 @@ export class ConnectedClient implements Client {
     return startConsumer(this.#consumerDeps, { isBatched: true, topics, options, handler })
   }
 
-  readonly read: Client['read'] = (topic, options = {}) => read(this.#consumerDeps, topic, options)
+  readonly read: Client['read'] = (topic, options = {}) =>
+    read(this.#consumerDeps, this.#histories, topic, options)
+
+  readonly table: Client['table'] = (topic, options = {}) =>
+    openTable(this.#consumerDeps, topic, options)
 
   readonly transactional = (
     id: string,

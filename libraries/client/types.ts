@@ -59,7 +59,9 @@ export interface Client extends Sender {
     handler: BatchHandler<K | KeyOf<Other>, V | ValueOf<Other>>,
   ): Promise<Consumer>
   /** Reads a topic without a group, and commits nothing. */
-  read<K, V>(topic: Topic<K, V>, options?: ReadOptions): AsyncGenerator<ConsumerRecord<K, V>, void>
+  read<K, V>(topic: Topic<K, V>, options?: ReadOptions<NoInfer<K>>): Records<K, V>
+  /** Loads a compacted topic into memory, and keeps it current. */
+  table<K, V>(topic: Topic<K, V>, options?: TableOptions): Promise<Table<K, V>>
   /** Returns a producer for transactions. Its first one fences earlier producers with this ID. */
   transactional(id: string, options?: TransactionalOptions): TransactionalProducer
   /** Closes the consumers, then waits for pending sends and transactions, and disconnects. */
@@ -162,11 +164,15 @@ export interface Consumer {
   [Symbol.asyncDispose](): Promise<void>
 }
 
-export interface ReadOptions {
+export interface ReadOptions<K = never> {
   /** Default: 'earliest'. */
   readonly from?: Position | Offset | undefined
   /** Ends before this position, waiting for offsets and open transactions. Default: never. */
   readonly until?: Position | Offset | undefined
+  /** The `position` of an earlier read, which replaces `from`. */
+  readonly resume?: string | undefined
+  /** Reads the history of one key, up to the present. It excludes `from` and `until`. */
+  readonly key?: K
   /** Default: all. */
   readonly partitions?: readonly number[] | undefined
   /** Default: 'read_committed'. */
@@ -175,6 +181,43 @@ export interface ReadOptions {
   readonly skipGaps?: boolean | undefined
   /** Ends the iteration with the signal's reason. */
   readonly signal?: AbortSignal | undefined
+}
+
+export interface Records<K, V> extends AsyncGenerator<ConsumerRecord<K, V>, void> {
+  /** The place after the last record, in all partitions. Undefined before the read has begun. */
+  readonly position: string | undefined
+}
+
+export interface TableOptions {
+  /** The table fails if its rows take more memory. Default: a quarter of the heap limit. */
+  readonly maxBytes?: number | undefined
+}
+
+export interface TableRow<K, V> {
+  readonly key: K
+  /** Null if the row was deleted. */
+  readonly value: V | null
+}
+
+export interface TableLag {
+  /** The offsets that the table has yet to read, as far as it knows. */
+  readonly offsets: number
+  /** The table has every committed record that is older than this. It grows during an outage. */
+  readonly ms: number
+}
+
+/** The latest value of each key. Every call throws once the table has failed or is closed. */
+export interface Table<K, V> {
+  /** Resolves when the table is closed, and rejects if it fails. */
+  readonly done: Promise<void>
+  readonly size: number
+  get(key: K): V | undefined
+  entries(): Generator<[K, V], void>
+  /** Yields the present rows, and then the changes. A slow loop gets a key's latest value only. */
+  watch(options?: { signal?: AbortSignal | undefined }): AsyncGenerator<TableRow<K, V>, void>
+  lag(): TableLag
+  close(): Promise<void>
+  [Symbol.asyncDispose](): Promise<void>
 }
 
 export interface TransactionalOptions {

@@ -4,12 +4,12 @@
  */
 import { UserError } from '../../base/errors.ts'
 import { commandOf } from '../../base/shell-command.ts'
+import { topicSetting } from '../client/admin/topic-setting.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { Dataflow, reachable } from './graph/dataflow.ts'
 import { changelogOf, type Definition } from './graph/definition.ts'
 import type { Node } from './graph/graph.ts'
 import { trySetting } from './internal-topic.ts'
-import { topicSetting } from './topic-setting.ts'
 
 const LAG = 'max.compaction.lag.ms'
 

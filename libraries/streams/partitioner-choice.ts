@@ -8,11 +8,11 @@ import { UserError } from '../../base/errors.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { BatchReader, type FetchedBatches } from '../client/fetched-batches.ts'
 import { Fetcher } from '../client/fetcher.ts'
+import { ownKeyOf } from '../client/topics/own-key.ts'
 import type { Part, Source } from './graph/graph.ts'
 import { declaredIn, type PartitionerName, partitionBy } from './graph/partitioners.ts'
 import { CLOCK_KEY, PREFIX, storeKey } from './state/layout.ts'
 import type { StoredTopology } from './stored-topology.ts'
-import { ownKeyOf } from './stores/foreign-records.ts'
 
 /** The number of distinct keys to sample, enough to make a chance match unlikely. */
 const SAMPLE_KEYS = 12

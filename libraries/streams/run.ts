@@ -1,6 +1,6 @@
 /**
  * The life cycle of an application instance; see `Phase`. While it runs, the fetch loop feeds the
- * tasks of its `Assignment`, and the commit loop writes their results. `GlobalReader` follows the
+ * tasks of its `Assignment`, and the commit loop writes their results. `TableReader` follows the
  * global tables. The other loops keep no state: they poll for what the tasks need to know.
  */
 
@@ -10,10 +10,10 @@ import { PrometheusMetrics } from '../../base/real/exposition.ts'
 import { RepeatedLine } from '../../base/repeated-line.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { isTransient } from '../client/retry.ts'
+import { TableReader } from '../client/table/table-reader.ts'
 import { Assignment } from './assignment.ts'
 import { Checkpoints } from './checkpoints.ts'
 import { isUnknownTopic, missingInput, withExplanation } from './error-messages.ts'
-import { GlobalReader } from './global-reader.ts'
 import type { Definition } from './graph/definition.ts'
 import { AppMetrics, familiesOf } from './metrics.ts'
 import { committedPositions } from './predecessors.ts'
@@ -29,7 +29,7 @@ import { StoredTopology } from './stored-topology.ts'
 import type { Queries, Remote } from './tasks/queries.ts'
 import { Tasks } from './tasks/task-manager.ts'
 import { Spill } from './time/spill.ts'
-import { TopicWatch } from './topic-watch.ts'
+import { TopicIds, TopicWatch } from './topic-watch.ts'
 
 const RETRY_MS = 10
 const LAST_COMMIT_MS = 5000
@@ -187,9 +187,20 @@ export class Run implements RunContext {
   /** Reads the global tables to their end, and then keeps them up to date in the background. */
   async #readGlobals(): Promise<void> {
     if (this.app.globals.length === 0) return
-    const reader = new GlobalReader(this)
+    const { globals } = this.tasks
+    const ids = new TopicIds(this.cluster, globals.topics)
+    const reader = new TableReader(this.cluster, {
+      topics: globals.topics,
+      what: 'a global table',
+      retryTimeoutMs: QUIET_MS,
+      lane: 'global',
+      async apply(records) {
+        for (const topic of ids.takeRecreated()) await globals.clear(topic)
+        await globals.apply(records)
+      },
+    })
     await this.withRetries(() => reader.catchUp())
-    this.tasks.globals.onCaughtUp()
+    globals.onCaughtUp()
     void this.#repeat(async () => {
       if (await reader.poll()) this.tasks.wake()
     })

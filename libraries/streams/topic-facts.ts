@@ -1,6 +1,7 @@
 /** What the tasks need to know about the topics: size limits, retention and partitioners. */
 
 import { topicExists } from '../client/admin/setup.ts'
+import { topicSetting } from '../client/admin/topic-setting.ts'
 import type { Cluster } from '../client/cluster.ts'
 import type { FetchedBatches } from '../client/fetched-batches.ts'
 import { changelogOf, type Definition, hasDependents, inputsOf } from './graph/definition.ts'
@@ -10,7 +11,6 @@ import { trySetting } from './internal-topic.ts'
 import { PartitionerChoice } from './partitioner-choice.ts'
 import type { StoredTopology } from './stored-topology.ts'
 import type { Store } from './stores/store.ts'
-import { topicSetting } from './topic-setting.ts'
 
 /** Kafka's default `max.message.bytes`. */
 const DEFAULT_MAX_BYTES = 1_048_588

@@ -2,6 +2,7 @@
 
 import { topicExists } from '../client/admin/setup.ts'
 import { CHECKPOINTS_SUFFIX, conflict, growthAdvice } from '../client/admin/stream-apps.ts'
+import { hasHiddenSettings } from '../client/admin/topic-setting.ts'
 import type { Cluster, TopicOptions } from '../client/cluster.ts'
 import { deadlinesOf } from './erasure.ts'
 import { isUnknownTopic, missingTopic } from './error-messages.ts'
@@ -9,7 +10,6 @@ import { type Definition, hasState } from './graph/definition.ts'
 import { ownTopics, rowTopicsOf } from './graph/topics.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
 import type { Store } from './stores/store.ts'
-import { hasHiddenSettings } from './topic-setting.ts'
 
 /** Kafka's default limit on a request, so that it is not below the broker's limit on a record. */
 const ANY_SIZE = { 'max.message.bytes': String(100 * 1024 * 1024) }

@@ -6,13 +6,13 @@
 import type { UserError } from '../../base/errors.ts'
 import { commandOf } from '../../base/shell-command.ts'
 import { conflict, reprocessAdvice } from '../client/admin/stream-apps.ts'
+import { isExact } from '../client/topics/own-key.ts'
 import { type Doubt, operatorOf, rejectDoubts } from './doubts.ts'
 import { ROW_CHANGES } from './flow/tables/table.ts'
 import { Dataflow, reachable } from './graph/dataflow.ts'
 import { changelogOf, type Definition, inputsOf } from './graph/definition.ts'
 import type { HeldWork, Node } from './graph/graph.ts'
 import type { Position } from './partition.ts'
-import { isExact } from './stores/foreign-records.ts'
 import { formOf } from './stores/store-form.ts'
 
 export interface OperatorState {

@@ -16,19 +16,23 @@ async function valuesOf(f: Fixture, options: ReadOptions): Promise<unknown[]> {
   return values
 }
 
-export function completenessTests(brokers: () => string): void {
-  async function deleteBefore({ numbers: { name } }: Fixture, offset: number): Promise<void> {
-    const cluster = clusterOf(accessOf('test', { brokers: brokers() }))
-    try {
-      const { leaderId } = await cluster.leader(name, 0)
-      const topics = [{ name, partitions: [{ partitionIndex: 0, offset }] }]
-      const response = await cluster.request(leaderId, deleteRecords, { topics, timeoutMs: 20_000 })
-      assert.equal(response.topics[0]!.partitions[0]!.errorCode, 0)
-    } finally {
-      await cluster.close()
-    }
+export async function deleteBefore(
+  brokers: string,
+  { numbers: { name } }: Fixture,
+  offset: number,
+): Promise<void> {
+  const cluster = clusterOf(accessOf('test', { brokers }))
+  try {
+    const { leaderId } = await cluster.leader(name, 0)
+    const topics = [{ name, partitions: [{ partitionIndex: 0, offset }] }]
+    const response = await cluster.request(leaderId, deleteRecords, { topics, timeoutMs: 20_000 })
+    assert.equal(response.topics[0]!.partitions[0]!.errorCode, 0)
+  } finally {
+    await cluster.close()
   }
+}
 
+export function completenessTests(brokers: () => string): void {
   /** Leaves the group at offset 20 of partition 0, which then has the offsets 80 to 99. */
   async function overtake(f: Fixture): Promise<void> {
     const send = (partition: number) =>
@@ -38,7 +42,7 @@ export function completenessTests(brokers: () => string): void {
       )
     await Promise.all([send(0), send(1)])
     await f.client.admin.resetOffsets(f.group, { topic: f.numbers, to: 20 })
-    await deleteBefore(f, 80)
+    await deleteBefore(brokers(), f, 80)
   }
 
   it('stops where retention has passed its group, until the offsets are reset', async () => {
@@ -89,7 +93,7 @@ export function completenessTests(brokers: () => string): void {
     // The pending fetch must end before there are more records.
     await sleep(1000)
     await f.fill(20, 100)
-    await deleteBefore(f, 80)
+    await deleteBefore(brokers(), f, 80)
     consumer.resume()
     await sleep(300)
     slow.open()
@@ -100,14 +104,14 @@ export function completenessTests(brokers: () => string): void {
   it('follows the start of the log until a new group has fetched or committed', async () => {
     await using f = await fixture(brokers())
     await f.fill(0, 1)
-    await deleteBefore(f, 1)
+    await deleteBefore(brokers(), f, 1)
     const seen: unknown[] = []
     const options = { group: f.group, commitEvery: '1m' } as const
     const consumer = await f.client.consume(f.numbers, options, ({ value }) => seen.push(value))
     consumer.pause()
     await sleep(1000)
     await f.fill(1, 10)
-    await deleteBefore(f, 8)
+    await deleteBefore(brokers(), f, 8)
     consumer.resume()
     await Promise.race([consumer.done, eventually('it has started', () => seen.length === 2)])
   })
@@ -132,7 +136,7 @@ export function completenessTests(brokers: () => string): void {
       await assert.rejects(aborted)
       await eventually('it has passed the abort', async () => (await f.committed()) === 4)
       await first.close()
-      await deleteBefore(f, 4)
+      await deleteBefore(brokers(), f, 4)
       await f.fill(2, 3)
       await Promise.race([
         (await consume()).done,
@@ -145,7 +149,7 @@ export function completenessTests(brokers: () => string): void {
   it('rejects a deleted offset in seek and read', async () => {
     await using f = await fixture(brokers())
     await f.fill(0, 10)
-    await deleteBefore(f, 8)
+    await deleteBefore(brokers(), f, 8)
     await assert.rejects(valuesOf(f, { from: 3, until: 'latest' }), gapOf(3, 7))
     for (const options of [{ from: 3, skipGaps: true }, { from: 'earliest' }, { from: 8 }] as const)
       assert.deepEqual(await valuesOf(f, { ...options, until: 'latest' }), [8, 9])

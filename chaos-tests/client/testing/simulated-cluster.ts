@@ -20,6 +20,8 @@ export interface SimulatedCluster extends AsyncDisposable {
     pause(): void
     resume(): void
   }[]
+  /** Freezes or thaws the process of the client that was connected with this `clientId`. */
+  setPaused(clientId: string, isPaused: boolean): void
 }
 
 const STEP_MS = 10
@@ -55,6 +57,7 @@ export async function startSimulatedCluster(
       pause: () => node.host.freeze(),
       resume: () => node.host.thaw(),
     })),
+    setPaused: (clientId, isPaused) => cluster.sim.host(clientId)[isPaused ? 'freeze' : 'thaw'](),
     async [Symbol.asyncDispose]() {
       isStopped = true
       Object.assign(stage, REAL_TIME)
@@ -69,7 +72,7 @@ function clientOf(all: Operated, options: ClientOptions): ConnectedClient {
   const { deliveryTimeout = DEFAULT_SETTINGS.deliveryTimeoutMs } = options
   const { random } = all.cluster.clientWorld('test')
   return new ConnectedClient(
-    { cluster: all.connect(), host: hostOf(options), random },
+    { cluster: all.connect(options.clientId), host: hostOf(options), random },
     { ...DEFAULT_SETTINGS, deliveryTimeoutMs: wholeMs('deliveryTimeout', deliveryTimeout, 1) },
   )
 }

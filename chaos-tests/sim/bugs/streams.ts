@@ -44,7 +44,7 @@ export const STREAMS_BUGS = [
   {
     id: 'streams-raw-keys',
     name: 'keys are compared as they were written',
-    file: 'libraries/streams/stores/foreign-records.js',
+    file: 'libraries/client/topics/own-key.js',
     mutation: always,
     test: FOREIGN,
   },

@@ -1,94 +1,138 @@
 /** Implements `client.read`. */
 import { UserError } from '../../../base/errors.ts'
 import { checkOptionNames, type OptionNames } from '../../../base/option-names.ts'
-import { ClientError } from '../errors.ts'
 import { between, list, offsetSpecOf, oneOf } from '../options/values.ts'
-import { isInTransactionOn } from '../produce/transactions.ts'
-import { whenReady } from '../topics/codec.ts'
-import { expectTopic, type Topic } from '../topics/topic.ts'
-import type { ConsumerRecord, ReadOptions } from '../types.ts'
-import { runningAttempt } from './attempt.ts'
+import { persist } from '../retry.ts'
+import type { TopicView } from '../topic-table.ts'
+import { expectKeyed, expectTopic, mayWaitFor, type Topic } from '../topics/topic.ts'
+import type { ConsumerRecord, ReadOptions, Records } from '../types.ts'
 import { decoded } from './decode.ts'
 import type { ConsumerDeps } from './group-consumer.ts'
+import type { KeyHistories } from './key-history.ts'
 import { isolationOf } from './plan.ts'
-import { recordBatches } from './record-batches.ts'
-import { Subscription } from './subscription.ts'
+import { checkPosition, parsePosition, printPosition, type ReadPosition } from './read-position.ts'
+import { Reading } from './reading.ts'
+
+type AnyTopic = Topic<unknown, unknown>
+type AnyRecords = AsyncGenerator<ConsumerRecord<unknown, unknown>, void>
 
 const READ_OPTIONS: OptionNames<ReadOptions> = {
   from: true,
   until: true,
+  resume: true,
+  key: true,
   partitions: true,
   isolation: true,
   skipGaps: true,
   signal: true,
 }
-const BATCH_RECORDS = 500
 
-export async function* read<K, V>(
-  { cluster, host, rack, adopt }: ConsumerDeps,
+/** Returns the position after the records that have been yielded. */
+interface Progress {
+  position: () => string | undefined
+}
+
+export function read<K, V>(
+  deps: ConsumerDeps,
+  histories: KeyHistories,
   topic: Topic<K, V>,
-  options: ReadOptions,
-): AsyncGenerator<ConsumerRecord<K, V>, void> {
+  options: ReadOptions<K>,
+): Records<K, V> {
+  const progress: Progress = { position: () => options.resume }
+  const records =
+    typeof options === 'object' && options !== null && 'key' in options
+      ? readKey(deps, histories, topic as AnyTopic, options)
+      : readAll(deps, topic as AnyTopic, options, progress)
+  const position = { get: () => progress.position() }
+  return Object.defineProperty(records, 'position', position) as Records<K, V>
+}
+
+function planOf(topic: AnyTopic, options: ReadOptions<unknown>) {
   expectTopic('read()', topic)
   checkOptionNames('read()', options, READ_OPTIONS)
-  const { from = 'earliest', until, partitions, signal } = options
-  signal?.throwIfAborted()
-  const isBounded = until !== undefined
-  const isolation = isolationOf(options.isolation)
-  if (until === 'latest' && isolation === 'committed' && isInTransactionOn(topic.name)) {
-    throw new UserError(
-      `read() would wait for its own transaction, which has sent to ${topic.name}; ` +
-        'read before the first send, or after the transaction',
-    )
+  options.signal?.throwIfAborted()
+  return {
+    isolation: isolationOf(options.isolation),
+    skipGaps: oneOf('skipGaps', options.skipGaps ?? false, [true, false]),
+    signal: options.signal,
   }
-  const subscription = new Subscription(cluster.sibling(), {
-    topics: [topic.name],
+}
+
+function viewOf({ cluster }: ConsumerDeps, { name }: AnyTopic): Promise<TopicView> {
+  const deadlineMs = cluster.clock.monotonicMs() + cluster.options.timeoutMs
+  return persist(cluster, deadlineMs, () => cluster.refresh(name))
+}
+
+async function* readKey(
+  deps: ConsumerDeps,
+  histories: KeyHistories,
+  topic: AnyTopic,
+  options: ReadOptions<unknown>,
+): AnyRecords {
+  const plan = planOf(topic, options)
+  const { key, from = 'earliest', until = 'latest', resume, partitions } = options
+  expectKeyed('read() with key', topic)
+  // A missing parameter of a request must not return the records of every key.
+  if (key == null) throw new UserError(`the key of read() must not be ${key}`)
+  if (from !== 'earliest' || until !== 'latest' || (resume ?? partitions) !== undefined) {
+    const text = "read() with key returns the key's whole history"
+    throw new UserError(`${text}, so it takes no from, until, resume or partitions`)
+  }
+  yield* histories.read(topic, await viewOf(deps, topic), key, plan)
+}
+
+async function* readAll(
+  deps: ConsumerDeps,
+  topic: AnyTopic,
+  options: ReadOptions<unknown>,
+  progress: Progress,
+): AnyRecords {
+  const plan = planOf(topic, options)
+  const { until, partitions, resume } = options
+  const from = offsetSpecOf('from', options.from ?? 'earliest')
+  const resumed = resume === undefined ? undefined : parsePosition(resume)
+  const first = from === 'latest' ? { timeMs: Math.floor(deps.cluster.clock.nowMs()) } : from
+  const places: ReadPosition['places'][number][] = [...(resumed?.places ?? [])]
+  const offsets: number[] = []
+  const reading = new Reading(deps, topic.name, {
+    ...plan,
     partitions:
       partitions &&
       [...new Set(list('partitions', partitions))].map((one) => between('a partition', one, 0)),
-    from: offsetSpecOf('from', from),
-    until: isBounded ? offsetSpecOf('until', until) : undefined,
-    isolation,
-    skipGaps: oneOf('skipGaps', options.skipGaps ?? false, [true, false]),
-    gapRemedy: 'pass { skipGaps: true }',
-    rack,
-    drainTimeoutMs: 0,
-    outlastsOutages: true,
-    log: host.log,
-  })
-  const abort = () => subscription.fail(signal!.reason)
-  const close = () => {
-    // An iteration that ends early must not look like one that has read everything.
-    if (isBounded)
-      subscription.fail(
-        new ClientError('closed', `the client was closed while reading ${topic.name}`),
-      )
-    return subscription.close()
-  }
-  const mayWait = (topic.key?.decodeWithHeaders ?? topic.value.decodeWithHeaders) !== undefined
-  const report = (reason: string) =>
-    host.log(reason, { event: 'client.codec_waiting', topic: topic.name })
-  // A handler's read continues for as long as the client waits for that handler.
-  const drain = runningAttempt() === undefined ? close : async () => {}
-  const leaveClient = adopt({ drain, close })
-  signal?.addEventListener('abort', abort)
-  try {
-    for await (const records of recordBatches(subscription, {
-      limit: () => BATCH_RECORDS,
-      isBounded,
-    })) {
-      for (const record of records) {
-        if (subscription.isClosing) break
-        const decode = () =>
-          decoded(record, topic as Topic<unknown, unknown>) as ConsumerRecord<K, V>
-        const ready = mayWait
-          ? await whenReady(decode, () => !subscription.isClosing, report)
-          : { value: decode() }
-        if (ready !== undefined) yield ready.value
+    // A partition that a position does not list was added later.
+    from: resumed === undefined ? from : 'earliest',
+    resumed: resumed?.places,
+    until: until === undefined ? undefined : offsetSpecOf('until', until),
+    onTopic(view) {
+      if (resumed !== undefined) checkPosition(resumed, view)
+      else places.push(...view.partitions.map(() => first))
+      progress.position = () => {
+        const length = Math.max(places.length, offsets.length)
+        const placeOf = (_: unknown, at: number) =>
+          offsets[at] === undefined ? (places[at] ?? 'earliest') : { offset: offsets[at] }
+        return printPosition({ topicId: view.id, places: Array.from({ length }, placeOf) })
       }
+    },
+  })
+  const { subscription } = reading
+  const notePositions = () => {
+    for (const { partition, position, fromOffset, firstOffset } of subscription.claims) {
+      // Retention may move the start of a log before its first record has been fetched.
+      if (position === undefined || (position === firstOffset && offsets[partition] === undefined))
+        continue
+      offsets[partition] = Math.max(position, fromOffset)
     }
-  } finally {
-    signal?.removeEventListener('abort', abort)
-    leaveClient()
+  }
+  const mayWait = mayWaitFor(topic)
+  for await (const records of reading.batches(notePositions)) {
+    for (const record of records) {
+      if (subscription.isClosing) break
+      const ready = mayWait
+        ? await reading.whenReady(() => decoded(record, topic))
+        : { value: decoded(record, topic) }
+      if (ready === undefined) break
+      offsets[record.partition] = record.offset + 1
+      yield ready.value
+    }
   }
 }

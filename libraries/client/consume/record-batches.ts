@@ -6,6 +6,13 @@ import type { Subscription } from './subscription.ts'
 /** Limits the decompressed records that are held at a time. */
 export const BATCH_BYTES_MAX = 4 * 1024 * 1024
 
+interface BatchesOptions {
+  readonly limit: () => number
+  readonly isBounded: boolean
+  /** Called whenever all the records that were yielded are finished. */
+  readonly onTurn?: (() => void) | undefined
+}
+
 /**
  * Starts the subscription, and yields records of one partition at a time, at most `limit()` of
  * them. They count as finished when the caller asks for more. It ends, and closes the subscription,
@@ -13,13 +20,14 @@ export const BATCH_BYTES_MAX = 4 * 1024 * 1024
  */
 export async function* recordBatches(
   subscription: Subscription,
-  { limit, isBounded }: { readonly limit: () => number; readonly isBounded: boolean },
+  { limit, isBounded, onTurn }: BatchesOptions,
 ): AsyncGenerator<ConsumedRecord[], void> {
   let wake = () => {}
   subscription.onChange = () => wake()
   try {
     await subscription.start()
     for (let turn = 0; !subscription.isClosing && limit() > 0; turn++) {
+      onTurn?.()
       const { claims } = subscription
       const taken = subscription.isOwner() ? takeFromOne(claims, turn, limit()) : undefined
       if (taken !== undefined) {

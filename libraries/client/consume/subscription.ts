@@ -24,6 +24,7 @@ import { publishCommits } from '../observe/channels.ts'
 import type { Log } from '../observe/log.ts'
 import type { OffsetSpec } from '../options/values.ts'
 import { isTransient, persist } from '../retry.ts'
+import type { TopicView } from '../topic-table.ts'
 import type { ConsumerHealth } from '../types.ts'
 import { Claim } from './claim.ts'
 import { finishedIn, withFinished } from './finished-offsets.ts'
@@ -37,7 +38,11 @@ export interface SubscriptionOptions {
   readonly partitions?: readonly number[] | undefined
   /** Where a partition without a committed offset starts. One that is added later is read whole. */
   readonly from: OffsetSpec
+  /** By partition, the places that replace `from`. */
+  readonly resumed?: readonly OffsetSpec[] | undefined
   readonly until?: OffsetSpec | undefined
+  /** Called with each topic's first metadata. An error fails the start. */
+  readonly onTopic?: (view: TopicView) => void
   readonly isolation: 'committed' | 'uncommitted'
   /** Whether to continue after records that were deleted before they were read. */
   readonly skipGaps: boolean
@@ -317,6 +322,7 @@ export class Subscription {
     for (const topic of topics) {
       const view = await persist(this.#cluster, deadlineMs, () => this.#cluster.refresh(topic))
       this.#cluster.pin(view)
+      this.#options.onTopic?.(view)
       if (view.id !== ZERO_UUID) this.#topicIds.set(topic, view.id)
       this.#counts.set(topic, view.partitions.length)
       if (from === 'latest') this.#firstCounts.note(topic, view.partitions.length)
@@ -331,10 +337,15 @@ export class Subscription {
       }
     }
     for (const place of places) {
-      if (from !== 'earliest') this.#starts.set(nameOf(place), this.#offsetOf(place, from))
+      const start = this.#fromOf(place)
+      if (start !== 'earliest') this.#starts.set(nameOf(place), this.#offsetOf(place, start))
       if (until !== undefined) this.#ends.set(nameOf(place), this.#endOf(place, until))
     }
     return places
+  }
+
+  #fromOf({ partition }: Assigned): OffsetSpec {
+    return this.#options.resumed?.[partition] ?? this.#options.from
   }
 
   /** 'latest' includes every acknowledged record, so it may lie behind an open transaction. */
@@ -402,7 +413,7 @@ export class Subscription {
     if (this.isClosing || places.length === 0) return
     const claims = places.map(({ topic, partition }) => {
       const claim = new Claim(topic, partition, this.#onRoom)
-      const { from } = this.#options
+      const from = this.#fromOf(claim)
       if (typeof from === 'object' && 'offset' in from) claim.fromOffset = from.offset
       claim.isPaused = this.#pauses.findLast((rule) => covers(rule, claim))?.isPaused ?? false
       this.#byName.set(nameOf(claim), claim)
@@ -452,7 +463,7 @@ export class Subscription {
         claim.committedOffset = offset
         claim.committedList = finished && metadata
         claim.moveTo(start, epoch, finished)
-        if (offset === undefined && (first === undefined || isFromFirst(this.#options.from)))
+        if (offset === undefined && (first === undefined || isFromFirst(this.#fromOf(claim))))
           claim.firstOffset = start
         this.#onClaimsChanged()
       }),

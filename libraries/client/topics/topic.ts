@@ -50,6 +50,16 @@ export function expectTopic(what: string, value: unknown): void {
   throw new UserError(`${what} needs a topic with its codecs, such as ${example}`)
 }
 
+/** Throws UserError unless the value is a topic with a key codec. */
+export function expectKeyed(what: string, value: { readonly key: unknown }): void {
+  expectTopic(what, value)
+  if (value.key === undefined) throw new UserError(`${what} needs a topic that has a key codec`)
+}
+
+/** Whether decoding can throw NotReadyError. */
+export const mayWaitFor = <K, V>({ key, value }: Topic<K, V>): boolean =>
+  (key?.decodeWithHeaders ?? value.decodeWithHeaders) !== undefined
+
 const TOPIC_NAME = /^[\w.-]{1,249}$/
 
 export function checkTopicName(name: string): void {

@@ -15,6 +15,7 @@ import {
   storedCodecOf,
   storedJson,
 } from '../../client/topics/codec.ts'
+import { withSortedProperties } from '../../client/topics/own-key.ts'
 import { checkTopicName, type Target, type Topic } from '../../client/topics/topic.ts'
 import { Dataflow, deadLetterOf } from '../graph/dataflow.ts'
 import { changelogOf } from '../graph/definition.ts'
@@ -22,7 +23,7 @@ import { type Edge, type Node, type Part, partsOf, type RecordInfo } from '../gr
 import { withPendingStores } from '../graph/stages.ts'
 import { ValueGuard } from '../graph/value-guard.ts'
 import type { StoreKind } from '../state/layout.ts'
-import { rowCodecOf, withSortedProperties } from '../stores/foreign-records.ts'
+import { rowCodecOf } from '../stores/foreign-records.ts'
 import { entryCodec } from '../stores/pending.ts'
 import { type Store, windowedKeys } from '../stores/store.ts'
 import type { Fold } from '../stores/store-cache.ts'

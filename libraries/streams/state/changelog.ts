@@ -1,10 +1,10 @@
 /** Reads one partition of a state store's changelog topic. */
 
 import { textOf } from '../../../base/byte-text.ts'
+import { topicSetting } from '../../client/admin/topic-setting.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import { check } from '../../client/errors.ts'
 import { Fetcher } from '../../client/fetcher.ts'
-import { topicSetting } from '../topic-setting.ts'
 import type { StoredValue, StoreSource } from './committed-store.ts'
 
 export interface Changes {

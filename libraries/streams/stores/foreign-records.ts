@@ -7,8 +7,8 @@
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import type { RecordHeader } from '../../../base/wire/batch/records.ts'
 import type { ConsumedRecord } from '../../client/fetched-batches.ts'
-import { bytes, type Codec, isPlainJson, NotReadyError, string } from '../../client/topics/codec.ts'
-import { KEY, sortedJson } from '../../client/topics/exact-json.ts'
+import { type Codec, isPlainJson } from '../../client/topics/codec.ts'
+import { isExact, ownKeyOf } from '../../client/topics/own-key.ts'
 import type { StoreSource } from '../state/committed-store.ts'
 import { hasSchemas, type SchemaWaiter } from './schema-codecs.ts'
 import type { Store } from './store.ts'
@@ -17,35 +17,7 @@ import { sourceOf } from './store-form.ts'
 type AnyCodec = Codec<unknown>
 type Headers = readonly RecordHeader[]
 
-/** Whether each value of a codec has only one encoding. */
-export const isExact = (codec: AnyCodec): boolean => codec === string || codec === bytes
-
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null
-
-/** Returns a key as the codec itself encodes it, unless it is invalid. Throws NotReadyError. */
-export function ownKeyOf(codec: AnyCodec, key: Buffer, headers: Headers): Buffer {
-  // Mutation test: streams-raw-keys
-  if (isExact(codec)) return key
-  try {
-    const value = codec.decodeWithHeaders
-      ? codec.decodeWithHeaders(key, headers)
-      : codec.decode(key)
-    return Buffer.from(codec.encode(value))
-  } catch (error) {
-    if (error instanceof NotReadyError) throw error
-    return key
-  }
-}
-
-/** Returns a variant of a JSON codec that writes properties in the order of their names. */
-export function withSortedProperties(codec: AnyCodec): AnyCodec {
-  if (codec.name !== 'json') return codec
-  const encode = (key: unknown) => {
-    const own = codec.encode(key)
-    return isObject(key) ? Buffer.from(sortedJson(`${Buffer.from(own)}`, KEY)) : own
-  }
-  return { ...codec, encode }
-}
 
 /** The codec of a table's rows, if decoding them can lose something. */
 interface RowCodec extends AnyCodec {

@@ -7,8 +7,8 @@
  * are opened.
  */
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
+import { isExact, ownKeyOf } from '../../client/topics/own-key.ts'
 import type { CommittedStore } from '../state/committed-store.ts'
-import { isExact, ownKeyOf } from './foreign-records.ts'
 import type { Store } from './store.ts'
 
 /** Whether a store's keys can have spellings. A store's form covers keys with a schema ID. */

@@ -6,6 +6,7 @@
 import { UserError } from '../../../base/errors.ts'
 import { crc32 } from '../../client/partitioner.ts'
 import { type Codec, encodeText } from '../../client/topics/codec.ts'
+import { isExact } from '../../client/topics/own-key.ts'
 import type { Node, Part, Source } from '../graph/graph.ts'
 import {
   declaredIn,
@@ -17,7 +18,6 @@ import {
 import type { TopicFacts } from '../graph/topics.ts'
 import type { KeyNotes, PropertyOrder } from '../partition.ts'
 import { MisplacedKey } from '../record-error.ts'
-import { isExact } from '../stores/foreign-records.ts'
 import { notReadyIn } from '../stores/schema-codecs.ts'
 import type { Input } from './input.ts'
 

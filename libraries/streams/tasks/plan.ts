@@ -4,11 +4,11 @@
  */
 import { UserError } from '../../../base/errors.ts'
 import type { Codec } from '../../client/topics/codec.ts'
+import { isExact } from '../../client/topics/own-key.ts'
 import { MAX_AHEAD_MS, QUIET_MS } from '../flow/source-options.ts'
 import { Dataflow, deadLetterOf, memoized, reachable, tablesOf } from '../graph/dataflow.ts'
 import { type Node, type Part, type Source, topicsOf } from '../graph/graph.ts'
 import { isUnordered, type Stage, stagesOf } from '../graph/stages.ts'
-import { isExact } from '../stores/foreign-records.ts'
 import { JUMP_MS } from '../time/partition-clock.ts'
 import { type EventMs, PHASES_MAX, type ProgressMs } from '../time/stamp.ts'
 import { checkOrdered } from './unordered.ts'

@@ -2,10 +2,12 @@
 import { type BenchmarkContext, labeled, type Results } from '../harness/benchmark.ts'
 import { codecRows } from './codecs.ts'
 import { type Rows, type Timing, timeRow } from './rows.ts'
+import { tableRows } from './tables.ts'
 
 /** Each group of rows has a file in this folder. */
 export const GROUPS: Readonly<Record<string, Rows>> = {
   codecs: codecRows,
+  tables: tableRows,
 }
 const ROUNDS = 9
 

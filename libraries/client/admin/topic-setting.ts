@@ -1,11 +1,14 @@
-/** Reads one setting of a topic, which the application may not be authorized to do. */
+/** Reads one setting of a topic, which the client may not be authorized to do. */
 
-import { TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
-import * as configs from '../client/admin/configs.ts'
-import { remoteRequests } from '../client/admin/requests.ts'
-import { readConfigs } from '../client/admin/setup.ts'
-import type { Cluster } from '../client/cluster.ts'
-import { hasCode } from '../client/errors.ts'
+import {
+  TOPIC_AUTHORIZATION_FAILED,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../../base/wire/errors.ts'
+import type { Cluster } from '../cluster.ts'
+import { hasCode } from '../errors.ts'
+import * as configs from './configs.ts'
+import { remoteRequests } from './requests.ts'
+import { readConfigs } from './setup.ts'
 
 /** Whether the DescribeConfigs ACL is missing. Does not wait for a topic that does not exist. */
 export function hasHiddenSettings(cluster: Cluster, topic: string): Promise<boolean> {

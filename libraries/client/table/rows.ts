@@ -1,0 +1,89 @@
+/** The rows of a table. They stay encoded, so that their size is known and no caller changes them. */
+import { bytesOf, textOf } from '../../../base/byte-text.ts'
+import { UserError } from '../../../base/errors.ts'
+import { decoded } from '../consume/decode.ts'
+import type { ConsumedRecord } from '../fetched-batches.ts'
+import type { Codec } from '../topics/codec.ts'
+import { ownKeyOf, withSortedProperties } from '../topics/own-key.ts'
+import type { Topic } from '../topics/topic.ts'
+import { isOutdated, type Origin } from './table-reader.ts'
+
+export interface StoredRow extends Origin {
+  readonly offset: number
+  /** The encoded value, with one character per byte. */
+  readonly text: string
+  /** Only the header that names the value's schema is kept. */
+  readonly headers: ConsumedRecord['headers']
+}
+
+/** The heap that a row takes beyond its key and value. */
+const ROW_BYTES = 160
+const NO_HEADERS: ConsumedRecord['headers'] = []
+
+export class Rows<K, V> {
+  /** By ID, which is the key's encoding with one character per byte. */
+  readonly byId = new Map<string, StoredRow>()
+  readonly #topic: Topic<K, V>
+  readonly #keys: Codec<unknown>
+  readonly #bytesMax: number
+  #sizeBytes = 0
+  /** The tombstones of the backlog, whose keys may still follow in another partition. */
+  #deleted: Map<string, Origin> | undefined = new Map()
+
+  constructor(topic: Topic<K, V>, bytesMax: number) {
+    this.#topic = topic
+    this.#keys = withSortedProperties(topic.key as Codec<unknown>)
+    this.#bytesMax = bytesMax
+  }
+
+  idOf(key: K): string {
+    return textOf(this.#keys.encode(key))
+  }
+
+  /** Throws NotReadyError before it changes anything, or UserError if the table is too large. */
+  write(record: ConsumedRecord, onChange: (id: string, before?: StoredRow) => void): void {
+    const { key, value, partition, offset, timestampMs } = record
+    if (key === null) return
+    const id = textOf(ownKeyOf(this.#keys, key, record.headers))
+    const last = this.byId.get(id)
+    if (isOutdated(record, last ?? this.#deleted?.get(id))) return
+    const headers = value === null ? NO_HEADERS : this.#prepare(value, record.headers)
+    if (last !== undefined) this.#sizeBytes -= id.length + last.text.length + ROW_BYTES
+    if (value === null) {
+      this.#deleted?.set(id, { partition, timestampMs })
+      if (this.byId.delete(id)) onChange(id, last)
+      return
+    }
+    this.byId.set(id, { partition, offset, timestampMs, text: textOf(value), headers })
+    this.#sizeBytes += id.length + value.length + ROW_BYTES
+    onChange(id, last)
+    if (this.#sizeBytes <= this.#bytesMax) return
+    const text = `the table ${this.#topic.name} exceeds ${this.#bytesMax} bytes`
+    throw new UserError(`${text} at ${this.byId.size} rows; raise its option maxBytes`, 1, {
+      code: 'oversized',
+    })
+  }
+
+  onCaughtUp(): void {
+    this.#deleted = undefined
+  }
+
+  /** Decodes a row, or a deleted row's key. Throws ProcessingError. */
+  decode(id: string, row: StoredRow, isDeleted = false): { key: K; value: V | null } {
+    const { partition, offset, timestampMs, headers } = row
+    const value = isDeleted ? null : bytesOf(row.text)
+    const topic = this.#topic.name
+    const raw = { topic, partition, offset, timestampMs, key: bytesOf(id), value, headers }
+    const record = decoded(raw, this.#topic as Topic<unknown, unknown>)
+    return { key: record.key as K, value: record.value as V | null }
+  }
+
+  /** Loads the value's schema now, because a lookup cannot wait for the registry. */
+  #prepare(value: Buffer, headers: ConsumedRecord['headers']): ConsumedRecord['headers'] {
+    const { framing } = this.#topic.value
+    if (framing === undefined) return NO_HEADERS
+    framing.prepare(value, headers)
+    const own = headers.findLast(({ key }) => key === framing.header)
+    return own?.value ? [{ key: own.key, value: Buffer.from(own.value) }] : NO_HEADERS
+  }
+}
