@@ -26,6 +26,7 @@ describe('odradek/client: tables', () => {
       await node.start()
     }
     for (const node of cluster.nodes) node.pause()
+    // The outage outlasts every timeout of the client.
     await sleep(90_000)
     assert.deepEqual([table.get('k0'), table.lag().ms >= 90_000], [2, true])
     assert.ok(f.logged.some(({ event }) => event === 'client.brokers_unavailable'))
@@ -53,6 +54,7 @@ describe('odradek/client: tables', () => {
     cluster.setPaused('reader', true)
     await f.client.send(rows, { key: 'erased', value: null })
     for (const value of range(0, 35)) {
+      // Segments roll and tombstones expire.
       await sleep(2000)
       await f.client.send(rows, { key: 'later', value })
     }

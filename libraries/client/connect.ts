@@ -1,5 +1,6 @@
 /** Connects a client with the real clock and network. */
 import { checkOptionNames, type OptionNames } from '../../base/option-names.ts'
+import { heapLimitBytes } from '../../base/real/heap-limit.ts'
 import { realRandom } from '../../base/real/random.ts'
 import { CODECS } from '../../base/wire/batch/compression.ts'
 import { ConnectedClient, DEFAULT_SETTINGS } from './connected-client.ts'
@@ -54,7 +55,8 @@ export async function connect(options: ClientOptions): Promise<Client> {
     throw explainConnection(error, cluster) ?? error
   }
   const keepAlive = (given: KeepAliveOptions) => new KeepAlive(access, given)
-  const client = new ConnectedClient({ cluster, host, random: realRandom, keepAlive }, settings)
+  const deps = { cluster, host, random: realRandom, keepAlive, heapLimitBytes }
+  const client = new ConnectedClient(deps, settings)
   client.adopt({ drain: async () => {}, close: holdThread() })
   const { producer } = client
   registerParent(client, { access, host, cluster, producer, adopt: (child) => client.adopt(child) })

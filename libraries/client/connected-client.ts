@@ -28,6 +28,7 @@ export interface ClientDeps {
   readonly host: Host
   readonly random: Random
   readonly keepAlive?: ConsumerDeps['keepAlive']
+  readonly heapLimitBytes?: ConsumerDeps['heapLimitBytes']
 }
 
 export interface ClientSettings {
@@ -98,6 +99,7 @@ export class ConnectedClient implements Client {
       rack,
       producer,
       keepAlive: deps.keepAlive,
+      heapLimitBytes: deps.heapLimitBytes,
       adopt: (child) => this.adopt(child),
     }
     this.#histories = new KeyHistories(this.#consumerDeps, settings.partitioner ?? partitionForKey)

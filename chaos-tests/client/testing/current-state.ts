@@ -126,7 +126,7 @@ export function tableTests(brokers: () => string): void {
     await assert.rejects(next, /enough/)
   })
 
-  it('fails without compaction, beyond its memory limit, and when its topic is deleted', async () => {
+  it('fails without compaction, beyond its memory limit, and if its topic is deleted', async () => {
     await using f = await fixture(brokers())
     await assert.rejects(f.client.table(f.numbers), /needs a compacted topic.*topic alter/)
     await assert.rejects(f.client.table(topic('any', { value: string })), /has a key codec/)

@@ -31,6 +31,8 @@ export interface ConsumerDeps {
   readonly producer: Producer
   /** Absent in simulations, where the event loop never blocks. */
   readonly keepAlive?: ((options: KeepAliveOptions) => KeepAlive) | undefined
+  /** Absent in simulations, whose results must not depend on the machine. */
+  readonly heapLimitBytes?: (() => number) | undefined
   readonly adopt: (child: Child) => () => void
 }
 

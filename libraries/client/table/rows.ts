@@ -1,4 +1,4 @@
-/** The rows of a table. They stay encoded, so that their size is known and no caller changes them. */
+/** The rows of a table. They stay encoded, so their size is known and no caller changes them. */
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import { UserError } from '../../../base/errors.ts'
 import { decoded } from '../consume/decode.ts'

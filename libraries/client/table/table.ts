@@ -1,5 +1,4 @@
 /** Implements `client.table`. */
-import { getHeapStatistics } from 'node:v8'
 import { messageOf, UserError } from '../../../base/errors.ts'
 import { checkOptionNames, type OptionNames } from '../../../base/option-names.ts'
 import { RepeatedLine } from '../../../base/repeated-line.ts'
@@ -19,6 +18,7 @@ import { TableReader } from './table-reader.ts'
 import { Watcher } from './watcher.ts'
 
 const TABLE_OPTIONS: OptionNames<TableOptions> = { maxBytes: true }
+const SIMULATED_HEAP_BYTES = 2 ** 31
 const PARTITIONS_EVERY_MS = 5000
 /** Kafka's default of `delete.retention.ms`, for a client that may not read the setting. */
 const TOMBSTONE_MS = 86_400_000
@@ -42,7 +42,7 @@ export async function openTable<K, V>(
   expectKeyed('table()', topic)
   checkOptionNames('table()', options, TABLE_OPTIONS)
   expectOutsideTransaction('table()', topic.name)
-  const { maxBytes = Math.floor(getHeapStatistics().heap_size_limit / 4) } = options
+  const { maxBytes = Math.floor((deps.heapLimitBytes?.() ?? SIMULATED_HEAP_BYTES) / 4) } = options
   const bytesMax = between('maxBytes', maxBytes, 1, Number.MAX_SAFE_INTEGER)
   return new LiveTable(deps, topic, bytesMax).start()
 }
