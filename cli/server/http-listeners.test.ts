@@ -51,6 +51,19 @@ describe('cli/server/http-listeners', () => {
     }
   })
 
+  it('serves everything if http.address is a wildcard too', async () => {
+    for (const host of ['', '0.0.0.0']) {
+      const port = await freePort()
+      const flags = { 'http.address': `${host}:${port}`, 'http.monitoring.address': `:${port}` }
+      const admin = await listenForHttp(settingsOf(flags), SILENT, undefined)
+      try {
+        assert.equal(await statusOf(`http://127.0.0.1:${port}/api/v1/config`), STARTING)
+      } finally {
+        await admin?.close()
+      }
+    }
+  })
+
   it('tells the two addresses apart when a wildcard shares the port', async function () {
     if (process.platform !== 'linux') skip(this, 'needs a second loopback address')
     const port = await freePort()

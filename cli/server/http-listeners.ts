@@ -1,6 +1,7 @@
 /** Opens a node's HTTP addresses: `http.address`, and those that serve only monitoring. */
 
 import { lookup } from 'node:dns/promises'
+import { isIPv4 } from 'node:net'
 import {
   type Address,
   hostPort,
@@ -71,12 +72,14 @@ async function listenOnAll(
   // A wildcard cannot share its port with another socket, so its socket serves both addresses.
   const shared = addresses.find(({ host, port }) => WILDCARDS.includes(host) && port === main.port)
   const mainIp = await resolved(main.host)
+  const isMain = (ip: string) =>
+    mainIp === '0.0.0.0' ? isIPv4(ip) : ip === mainIp || WILDCARDS.includes(mainIp)
   const listenForMonitoring = async (address: Address): Promise<boolean> => {
     try {
       await admin.listen(address.host, address.port, {
         setting: MONITORING,
         scopeAt(localIp): Scope {
-          if (address === shared && localIp === mainIp) return 'all'
+          if (address === shared && isMain(localIp)) return 'all'
           return isLoopback(localIp) ? 'metrics' : scope
         },
       })

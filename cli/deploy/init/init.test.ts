@@ -157,7 +157,7 @@ describe('cli/deploy/init', () => {
     for (const [name, text] of Object.entries(files)) writeFileSync(join(dir, name), text)
     for (const id of [1, 2, 3]) writeFileSync(join(dir, `node-${id}.pem`), 'expired')
     assert.throws(() => init('4=10.0.0.4'), /other nodes \(1, 2, 3\)/)
-    init(...THREE)
+    assert.deepEqual(init(...THREE).adopted, [1, 2, 3])
     assert.equal(read('node-2.pem'), read('node-2/node.pem'))
     assert.deepEqual(init('4=10.0.0.4').changed, [])
     assert.match(read('node-4/server.properties'), /voters=1@10.0.0.1/)

@@ -73,6 +73,8 @@ interface Outcome {
   readonly known: readonly Member[]
   /** The nodes that have new certificates. */
   readonly named: readonly Member[]
+  /** The IDs of nodes that had a certificate in the directory, but no folder. They have data. */
+  readonly adopted: readonly number[]
   /** The existing settings files whose text has changed. */
   readonly changed: readonly string[]
 }
@@ -107,6 +109,7 @@ export function initCluster(nodes: readonly string[], options: InitOptions): Out
   write(SCRAPER_PASSWORD, plan.scraperPassword)
   write(CLIENT_FILE, clientProperties(plan, trusted))
   const changed: string[] = []
+  const adopted: number[] = []
   for (const member of members) {
     const folder = folderOf(dir, member)
     const file = join(folder, SETTINGS_FILE)
@@ -126,7 +129,9 @@ export function initCluster(nodes: readonly string[], options: InitOptions): Out
     replaceFile(join(folder, NODE_CERTIFICATE), certificate)
     const name = `node-${member.nodeId}.pem`
     if (isPod(member)) write(`kubernetes/${name}`, certificate)
-    if (existsSync(join(dir, name))) write(name, certificate)
+    if (!existsSync(join(dir, name))) continue
+    write(name, certificate)
+    if (old === undefined) adopted.push(member.nodeId)
   }
   const scraping = known.length === 0 ? undefined : prometheusConfiguration(before)
   update(join(dir, 'prometheus/prometheus.yml'), scraping, prometheusConfiguration(plan))
@@ -134,7 +139,7 @@ export function initCluster(nodes: readonly string[], options: InitOptions): Out
   copy(RULE_FILES, join(PACKAGE_ROOT, 'deploy/prometheus'), join(dir, 'prometheus'))
   if (members.some(isPod)) copy(SECRET_FILES, dir, join(dir, 'kubernetes'))
   write(MEMBERS, `${JSON.stringify(members, null, 2)}\n`)
-  return { known, named, changed }
+  return { known, named, adopted, changed }
 }
 
 const folderOf = (dir: string, { nodeId }: Member): string => join(dir, `node-${nodeId}`)
@@ -233,16 +238,23 @@ function copy(names: readonly string[], from: string, to: string): void {
   for (const name of names) replaceFile(join(to, name), read(join(from, name)))
 }
 
-function report(dir: string, { known, named, changed }: Outcome): void {
+function report(dir: string, { known, named, adopted, changed }: Outcome): void {
   for (const member of named) print(folderOf(dir, member))
-  const added = named.filter(({ nodeId }) => !known.some((one) => one.nodeId === nodeId))
+  const existing = [...adopted, ...known.map(({ nodeId }) => nodeId)]
+  const added = named.filter(({ nodeId }) => !existing.includes(nodeId))
   const client = join(dir, CLIENT_FILE)
   const access = ['-b', hostPort(kafkaAddress((known[0] ?? named[0])!)), '--command-config', client]
   if (named.some(isPod)) {
     printStatus(`${join(dir, 'kubernetes')} has the files for the Secret of the Helm chart`)
     return
   }
-  if (added.length < named.length) {
+  if (adopted.length > 0) {
+    printStatus('copy each renewed node-ID.pem to its node, which loads it without a restart')
+    printStatus(
+      'a new folder has no data: before you start a node from it, set its log.dirs to the ' +
+        "node's present directories",
+    )
+  } else if (added.length < named.length) {
     printStatus(
       `copy each renewed ${NODE_CERTIFICATE} to its node, which loads it without a restart`,
     )
@@ -252,7 +264,7 @@ function report(dir: string, { known, named, changed }: Outcome): void {
   if (added.length === 0) return
   const ids = added.map(({ nodeId }) => String(nodeId))
   const next =
-    known.length === 0
+    existing.length === 0
       ? [
           commandOf('odradek cluster health', [], access),
           commandOf('prometheus', [], [`--config.file=${join(dir, 'prometheus/prometheus.yml')}`]),
