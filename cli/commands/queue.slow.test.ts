@@ -26,7 +26,7 @@ describe('cli/commands/queue', () => {
   function addFailed(
     queue: string,
     jobs: readonly Buffer[],
-    { bootstrap = nodes.bootstrap, expired = 0, forged = 0 } = {},
+    { bootstrap = nodes.bootstrap, expired = 0, forged = 0, partitionCount = 1 } = {},
   ): Promise<void> {
     const options = { bootstrap, output: 'text', timeout: '30000' }
     return withCluster(options, async (cluster) => {
@@ -43,7 +43,7 @@ describe('cli/commands/queue', () => {
         const position = { topic: queue, partition: 0, offset }
         const failure = { record: copy, position, group: queue, deliveryCount: 1, thrown: 'failed' }
         const letter = deadLettersOf(failure)[0]!
-        await producer.send(`dlq.${queue}`, [letter])
+        await producer.send(`dlq.${queue}`, [{ ...letter, partition: offset % partitionCount }])
       }
       const topics = [{ name: queue, partitions: [{ partitionIndex: 0, offset: expired }] }]
       await cluster.request(undefined, deleteRecords, { topics, timeoutMs: 5000 })
@@ -55,6 +55,21 @@ describe('cli/commands/queue', () => {
     const [binary, text] = JSON.parse((await run('queue dead binary -o json')).stdout)
     assert.deepEqual([binary.value, binary.valueEncoding], ['AJb/', 'base64'])
     assert.deepEqual([text.value, text.valueEncoding], ['é', undefined])
+  })
+
+  it('replays and discards only below the offsets of --before', async () => {
+    await run('topic create dlq.bounded --partitions 3')
+    const jobs = Array.from({ length: 12 }, (_, at) => Buffer.from(`${at}`))
+    await addFailed('bounded', jobs, { partitionCount: 3 })
+    const left = async () =>
+      JSON.parse((await run('queue dead bounded -o json')).stdout).map(
+        ({ offset }: { offset: number }) => offset,
+      )
+    await run('queue discard bounded --before 0:1,2:2')
+    assert.deepEqual(await left(), [3, 6, 9, 1, 4, 7, 10, 8, 11])
+    await run('queue replay bounded --before 0:2,1:3,2:99')
+    assert.deepEqual(await left(), [6, 9, 10])
+    await assert.rejects(run('queue discard bounded --before 7'), { code: 2 })
   })
 
   const JOBS = ['expired', 'present', 'forged'].map((one) => Buffer.from(one))

@@ -33,12 +33,17 @@ interface QueueOptions extends SharedOptions {
   readonly deadLetter?: string
   readonly key?: string
   readonly limit?: string
+  readonly before?: string
   readonly allowUnverified?: boolean
   readonly allGroups?: boolean
 }
 
 const CELL_LENGTH_MAX = 60
 const LONGEST_KEYS = 10
+const BEFORE = [
+  '--before <offsets>',
+  'Select only below these offsets of the dead-letter topic, as PARTITION:OFFSET,...',
+] as const
 
 export function addQueueCommands(program: Command): void {
   const queue = program
@@ -66,6 +71,7 @@ export function addQueueCommands(program: Command): void {
     .action(run(dead))
   forOne('replay', 'Add the dead letters that have not been replayed to the queue again')
     .option('-n, --limit <count>', 'Replay at most this many (default: all)')
+    .option(...BEFORE)
     .option(
       '--allow-unverified',
       'Also replay dead letters that cannot be verified, and may be forged',
@@ -74,6 +80,7 @@ export function addQueueCommands(program: Command): void {
     .action(run(replay))
   forOne('discard', 'Remove the dead letters from the list without replaying them')
     .option('-n, --limit <count>', 'Discard at most this many (default: all)')
+    .option(...BEFORE)
     .action(run(discard))
   forGroup('pause', 'Stop the workers of a queue from taking jobs').action(run(pause(true)))
   forGroup('resume', 'Let the workers of a paused queue take jobs again').action(run(pause(false)))
@@ -293,9 +300,18 @@ async function requireQueue(cluster: Cluster, queue: string): Promise<void> {
 /** Returns undefined if the queue has no dead-letter topic. Throws if the queue does not exist. */
 async function deadLettersOf(cluster: Cluster, queue: string, options: QueueOptions) {
   await requireQueue(cluster, queue)
-  const letters = await DeadLetters.of(cluster, queue, options)
+  const letters = await DeadLetters.of(cluster, queue, options, offsetsOf(options.before))
   if (letters !== undefined || options.deadLetter === undefined) return letters
   throw new UserError(`dead-letter topic ${options.deadLetter} does not exist`, EXIT.notFound)
+}
+
+function offsetsOf(before: string | undefined): Map<number, number> | undefined {
+  const entries = before?.split(',').map((entry) => {
+    const [, partition, offset] = /^(\d+):(\d+)$/.exec(entry) ?? []
+    if (offset !== undefined) return [Number(partition), Number(offset)] as const
+    throw new UserError(`--before takes a list such as 0:25,1:40, not ${before}`, EXIT.usage)
+  })
+  return entries && new Map(entries)
 }
 
 async function requireDeadLetters(cluster: Cluster, queue: string, options: QueueOptions) {

@@ -108,12 +108,18 @@ export const OffsetReset = named('OffsetReset', {
 })
 export type OffsetReset = Infer<typeof OffsetReset>
 
+const PAUSE = {
+  isPaused: bool('True if any queue of the group is paused.'),
+  pausedQueues: list(text()),
+}
+
 export const Queue = named('Queue', {
   ...GROUP,
   deadLetterTopic: nullable(text()),
-  isPaused: bool(),
+  ...PAUSE,
   keepsDeadLetters: nullable(bool(), 'Null if the user may not know.'),
   deadLetters: nullable(int64(), 'The records in the dead-letter topic, from all its groups.'),
+  failedAtMost: nullable(int64(), 'Those records, less the ones replayed or discarded here.'),
 })
 export type Queue = Infer<typeof Queue>
 
@@ -122,7 +128,7 @@ export const QueueJobs = named('QueueJobs', {
   delayed: int('The jobs that are not due yet, or wait for another attempt.'),
   running: int('The jobs that workers of `odradek/queue` have locked.'),
   failed: nullable(int(), 'The dead letters that are not replayed, with those of other queues.'),
-  isPaused: bool(),
+  ...PAUSE,
 })
 
 export const QueueKeys = named('QueueKeys', {

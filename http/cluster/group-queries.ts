@@ -276,13 +276,11 @@ function groupValue(node: NodeView, group: string, setting: string, topic?: stri
 }
 
 /** This is a part of the group's state, so it does not need DescribeConfigs. */
-export function isPaused(
-  node: NodeView,
-  { group, topics }: Pick<GroupSummary, 'group' | 'topics'>,
-) {
-  return (topics.length > 0 ? topics : [undefined]).some(
-    (queue) => groupValue(node, group, PAUSED, queue).toLowerCase() === 'true',
-  )
+export function pauseOf(node: NodeView, { group, topics }: Pick<GroupSummary, 'group' | 'topics'>) {
+  const isPaused = (queue?: string) =>
+    groupValue(node, group, PAUSED, queue).toLowerCase() === 'true'
+  const pausedQueues = topics.filter((queue) => isPaused(queue))
+  return { isPaused: topics.length > 0 ? pausedQueues.length > 0 : isPaused(), pausedQueues }
 }
 
 /** Returns null if the group has none, or if the user may not describe that topic. */

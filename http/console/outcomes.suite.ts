@@ -100,7 +100,7 @@ describe('console: outcomes', () => {
       await tab.press('Replay')
       await tab.sees('Done: Replayed 100 jobs.')
       await press('dlq.mails', 'Replay all')
-      await tab.sees(/odradek queue replay mails .*--limit=150/)
+      await tab.sees(/odradek queue replay mails .*--before=0:150/)
       await tab.assertAccessible()
       await tab.press('Replay')
       await tab.sees('Done: Replayed 150 jobs.')

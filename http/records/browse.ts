@@ -4,7 +4,7 @@ import type { ResponseOf } from '../api/routes.ts'
 import type { Match } from '../decoder/jobs.ts'
 import type { ApiContext, Handlers } from '../server/handlers.ts'
 import type { ReadRequest } from './ranges.ts'
-import { pageLimits, type RecordReader } from './record-reader.ts'
+import { pageLimits, type Reading, type RecordReader } from './record-reader.ts'
 import { recordJson } from './whole-records.ts'
 
 const PROGRESS_EVERY_MS = 200
@@ -19,10 +19,12 @@ export async function readPage(
   reader: RecordReader,
   request: ReadRequest & { readonly limit?: number | undefined },
   context: ApiContext,
+  reading: Pick<Reading, 'isSearch'> = {},
 ): Promise<ResponseOf<'records'>> {
   const records: TopicRecord[] = []
   const end = await reader.read(request, context, {
     ...pageLimits(request.limit),
+    ...reading,
     durationMsMax: PAGE_MS_MAX,
     resultBytesMax: PAGE_BYTES_MAX,
     form: 'list',

@@ -79,6 +79,7 @@ export class PendingLetters {
     const { queue, topic, partition, fromOffset: offset } = range
     const progress = await this.marksOf(range).read()
     const offsets: number[] = []
+    const timesMs: number[] = []
     const end = Number(range.toOffset)
     let next = Number(offset)
     const request = { topic, partitions: [partition], from: 'offset', offset } as const
@@ -91,43 +92,52 @@ export class PendingLetters {
           if (offsets.length === countMax) return
           next = raw!.offset + 1
           const isOwn = isLetterOf(originOf(raw!), { queue, group: this.#group })
-          if (isOwn && raw!.offset < end && !progress.has(raw!.offset, raw!.key))
-            offsets.push(raw!.offset)
+          if (!isOwn || raw!.offset >= end || progress.has(raw!.offset, raw!.key)) continue
+          offsets.push(raw!.offset)
+          timesMs.push(raw!.timestampMs)
         }
       },
     })
     if (failures[0] !== undefined) throw new HttpError(503, failures[0].code, failures[0].error)
     const isExhausted = cursor === null && offsets.length < countMax
-    return { offsets, progress, next: isExhausted ? end : Math.min(next, end) }
+    return { offsets, timesMs, progress, next: isExhausted ? end : Math.min(next, end) }
   }
 
-  /**
-   * Counts the letters, and shortens the ranges to the first `limit` of them. Other queues may use
-   * the same topic, so only a user who may read it gets an exact count.
-   */
-  async count(ranges: readonly LetterRange[], limit = Infinity): Promise<CountedRange[]> {
+  /** Other queues may use the same topic, so only a user who may read it gets an exact count. */
+  async count(ranges: readonly LetterRange[]): Promise<CountedRange[]> {
+    const { permissions } = this.#context.cluster
     const results: CountedRange[] = []
     for (const range of ranges) {
-      const left = limit - totalOf(results)
-      if (left <= 0) break
-      const { offsets, next, progress } = this.#context.cluster.permissions.allows(
-        'read',
-        'topic',
-        range.topic,
-      )
-        ? await this.first(range, left)
+      const { offsets, next, progress } = permissions.allows('read', 'topic', range.topic)
+        ? await this.first(range, Infinity)
         : {
             offsets: [],
             next: Number(range.fromOffset),
             progress: await this.marksOf(range).read(),
           }
-      const end = limit === Infinity ? Number(range.toOffset) : next
-      const unread = progress.countOthers(next, end)
+      const unread = progress.countOthers(next, Number(range.toOffset))
       const count = offsets.length + unread
-      if (count > 0)
-        results.push({ range: { ...range, toOffset: `${end}` }, count, isExact: unread === 0 })
+      if (count > 0) results.push({ range, count, isExact: unread === 0 })
     }
     return results
+  }
+
+  /** Shortens the ranges to the `limit` oldest letters of all partitions together. */
+  async oldest(ranges: readonly LetterRange[], limit: number): Promise<CountedRange[]> {
+    const heads = []
+    for (const range of ranges) heads.push({ range, count: 0, ...(await this.first(range, limit)) })
+    for (let left = limit; left > 0; left--) {
+      const open = heads.filter(({ offsets, count }) => count < offsets.length)
+      if (open.length === 0) break
+      const head = open.reduce((a, b) => (b.timesMs[b.count]! < a.timesMs[a.count]! ? b : a))
+      // The unread letters of this partition may be older than those left in the others.
+      if (++head.count === head.offsets.length && head.next < Number(head.range.toOffset)) break
+    }
+    return heads
+      .filter(({ count }) => count > 0)
+      .map(({ range, offsets, count }) => {
+        return { range: { ...range, toOffset: `${offsets[count - 1]! + 1}` }, count, isExact: true }
+      })
   }
 }
 
@@ -148,7 +158,7 @@ export function lettersText(ranges: readonly CountedRange[]): string {
   return parts.join(' and ') || '0 failed jobs'
 }
 
-/** Returns one command for each queue. Its limit leaves out the jobs that fail later. */
+/** Returns one command for each queue. Its end offsets leave out the jobs that fail later. */
 export function lettersCommand(
   cluster: UserCluster,
   verb: 'discard' | 'replay',
@@ -156,9 +166,9 @@ export function lettersCommand(
   options: readonly string[],
 ): string {
   const lines = byQueue(ranges).map(([queue, own]) => {
-    const limit = isExact(own) ? [`--limit=${totalOf(own)}`] : []
+    const ends = own.map(({ range }) => `${range.partition}:${range.toOffset}`)
     const topic = `--dead-letter=${own[0]!.range.topic}`
-    return cluster.command(`queue ${verb}`, [queue], [...options, topic, ...limit])
+    return cluster.command(`queue ${verb}`, [queue], [...options, topic, `--before=${ends.join()}`])
   })
   return lines.join('\n').trim()
 }

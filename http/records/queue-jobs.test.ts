@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { DeadLetters } from '../../libraries/client/admin/dead-letters.ts'
+import { pauseQueue } from '../../libraries/client/admin/queues.ts'
+import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { type ApiCluster, startApiCluster } from '../testing/api-cluster.ts'
 import { startQueues } from '../testing/failed-queues.ts'
 
@@ -68,7 +70,7 @@ describe('http/records/queue-jobs', () => {
     )
     const discard = await api.call('discardJobs', { group, topic: 'dlq.c', dryRun: true })
     const replay = await api.call('replayQueue', { group, topic: 'dlq.d', dryRun: true })
-    assert.match(replay.command, /^odradek queue replay d .*--limit=30 /)
+    assert.match(replay.command, /^odradek queue replay d .*--before=0:60 /)
     await queues.fail('c', [group, group])
     await queues.fail('d', [group])
     await api.call('discardJobs', { group, topic: 'dlq.c', plan: discard.plan })
@@ -83,5 +85,43 @@ describe('http/records/queue-jobs', () => {
     assert.equal(await failed(), 2 + 1)
     const { events } = await api.call('timeline', { categories: ['admin'] })
     assert.ok(!events.some(({ event }) => event === 'group.offsets_reset'))
+  })
+
+  it('selects the oldest jobs of all partitions, and prints their end offsets', async () => {
+    const { api } = cluster.nodes[0]!
+    const group = 'spread'
+    const queues = await startQueues(cluster, group, ['f'], 3)
+    const partitions = [2, 2, 0, 1, 2, 1, 1, 0, 0, 2, 0]
+    for (const partition of partitions) await queues.fail('f', [group], 'key', partition)
+    for (let limit = 1; limit <= partitions.length + 1; limit++) {
+      const { command } = await api.call('replayQueue', { group, limit, dryRun: true })
+      const oldest = Map.groupBy(partitions.slice(0, limit).sort(), (one) => one)
+      const ends = [...oldest].map(([partition, { length }]) => `${partition}:${length}`)
+      assert.equal(/--before=(\S+)/.exec(command)?.[1], ends.join())
+    }
+    const { command } = await api.call('discardJobs', { group, dryRun: true })
+    assert.match(command, / --before=0:4,1:3,2:4 /)
+  })
+
+  it('lists failed jobs without using up the searches of the user', async () => {
+    const { api } = cluster.nodes[0]!
+    const group = 'polled'
+    await (await startQueues(cluster, group, ['g'])).fail('g', [group])
+    const lists = Array.from({ length: 6 }, () => api.call('failedJobs', { topic: 'dlq.g', group }))
+    const search = api.call('records', { topic: 'g', text: '0' })
+    await Promise.all([...lists, search])
+  })
+
+  it('names the paused queues, and leaves discarded jobs out of the list of queues', async () => {
+    const { api } = cluster.nodes[0]!
+    const group = 'partly'
+    const queues = await startQueues(cluster, group, ['h', 'i'])
+    await queues.fail('h', [group, group])
+    await queues.fail('i', [group])
+    await pauseQueue(remoteRequests(cluster.client()), { queue: 'i', group }, true)
+    await api.call('discardJobs', { group, topic: 'dlq.h' })
+    const listed = (await api.call('queues', {})).items.find((one) => one.group === group)!
+    assert.deepEqual([listed.pausedQueues, listed.failedAtMost], [['i'], '1'])
+    assert.deepEqual((await api.call('queueJobs', { group })).pausedQueues, ['i'])
   })
 })

@@ -4,7 +4,7 @@ import { countJobs, longestBacklogs, pauseQueue } from '../../libraries/client/a
 import { keyAndValueOf } from '../../libraries/client/record-json.ts'
 import type { LetterRange } from '../api/groups.ts'
 import { adminRequests } from '../cluster/admin-requests.ts'
-import { isPaused } from '../cluster/group-queries.ts'
+import { pauseOf } from '../cluster/group-queries.ts'
 import { findGroup } from '../cluster/groups.ts'
 import { expectPermission, planOutdated } from '../server/errors.ts'
 import type { Handlers } from '../server/handlers.ts'
@@ -27,7 +27,7 @@ export const queueJobHandlers = (reader: RecordReader): Handlers => ({
     const letters = new PendingLetters(reader, context, group)
     const ranges = await letters.ranges()
     const failed = ranges && totalOf(await letters.count(ranges))
-    return { ...sums, failed, isPaused: isPaused(context.cluster.node, { group, topics }) }
+    return { ...sums, failed, ...pauseOf(context.cluster.node, { group, topics }) }
   },
 
   async queueKeys({ group }, { cluster }) {

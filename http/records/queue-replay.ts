@@ -21,7 +21,8 @@ export async function replayQueue(
   context: ApiContext,
 ): Promise<QueueReplay> {
   const letters = new PendingLetters(reader, context, group)
-  const found = given ? [] : await letters.count(await letters.expectRanges(topic), limit)
+  const all = given ? [] : await letters.expectRanges(topic)
+  const found = await (limit === undefined ? letters.count(all) : letters.oldest(all, limit))
   const ranges = found.map(({ range }) => range)
   const plan = given ?? { ranges, replayed: 0, skipped: 0, failed: 0, firstError: null }
   const flags = [
@@ -32,7 +33,8 @@ export async function replayQueue(
   const command = lettersCommand(context.cluster, 'replay', found, flags)
   const { jobs, next } = await step(reader, letters, plan, options, context)
   if (options.dryRun) {
-    const summary = `Replay ${lettersText(found)}, in the order in which they failed.`
+    const scope = found.length > 1 ? 'one partition after another, each ' : ''
+    const summary = `Replay ${lettersText(found)}, ${scope}in the order in which they failed.`
     return { isApplied: false, summary, command, jobs, plan, failed: 0 }
   }
   const { replayed, skipped, failed, firstError } = next

@@ -3,22 +3,23 @@
 import { counted } from '../../base/units.ts'
 import { ReplayMarks } from '../../libraries/client/admin/replay.ts'
 import type { ReplayProgress } from '../../libraries/client/share/replay-progress.ts'
-import type { FailedJob } from '../api/groups.ts'
+import type { FailedJob, GroupSummary } from '../api/groups.ts'
 import type { TopicRecord } from '../api/records.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
 import { adminRequests } from '../cluster/admin-requests.ts'
 import {
   deadLetterTopicOf,
   deadLetterTopicsOf,
-  isPaused,
   lacksDeadLetterTopic,
+  pauseOf,
 } from '../cluster/group-queries.ts'
 import { listGroups } from '../cluster/groups.ts'
 import { int64Of, sumOf } from '../cluster/lists.ts'
 import { logSizes } from '../cluster/log-sizes.ts'
 import { settled } from '../cluster/retries.ts'
-import { nodeUnion } from '../cluster/user-cluster.ts'
+import { nodeUnion, type UserCluster } from '../cluster/user-cluster.ts'
 import { HttpError } from '../server/errors.ts'
+import { Lanes } from '../server/fair-shares.ts'
 import type { ApiContext, Handlers } from '../server/handlers.ts'
 import { readPage } from './browse.ts'
 import { queueJobHandlers } from './queue-jobs.ts'
@@ -27,6 +28,8 @@ import type { RecordReader } from './record-reader.ts'
 import { HEADER_PREFIX, replayInOrder } from './replay.ts'
 
 export function queueHandlers(reader: RecordReader): Handlers {
+  // A page polls one list for each queue, so a user's lists take turns instead of being rejected.
+  const lists = new Lanes(1)
   return {
     ...queueJobHandlers(reader),
     queues: listQueues,
@@ -35,7 +38,9 @@ export function queueHandlers(reader: RecordReader): Handlers {
     async failedJobs({ group, ...request }, context) {
       const filter =
         group === undefined ? '' : `header.${HEADER_PREFIX}group = ${JSON.stringify(group)}`
-      const { records, end } = await readPage(reader, { ...request, filter }, context)
+      const { records, end } = await lists.run(context.account, () =>
+        readPage(reader, { ...request, filter }, context, { isSearch: false }),
+      )
       return { jobs: await withReplays(reader, records.map(jobOf), request.topic, context), end }
     },
 
@@ -69,7 +74,7 @@ async function listQueues(
     listGroups({ ...request, type: 'share' }, context),
     logSizes(cluster, null),
   ])
-  const items = groups.items.map((summary) => {
+  const items = groups.items.map(async (summary) => {
     const deadLetterTopic = deadLetterTopicOf(cluster.node, summary.group, cluster.permissions)
     const logs = deadLetterTopicsOf(cluster.node, summary, cluster.permissions).flatMap(
       (topic) =>
@@ -84,14 +89,39 @@ async function listQueues(
       (lacksDeadLetterTopic(cluster, summary.group) ? false : null)
     return {
       ...summary,
-      isPaused: isPaused(cluster.node, summary),
+      ...pauseOf(cluster.node, summary),
       deadLetterTopic,
       keepsDeadLetters,
       deadLetters: int64Of(count),
+      failedAtMost: int64Of(count && Math.min(count, await unmarked(cluster, summary, sizes))),
     }
   })
   const unreachableNodes = nodeUnion(groups.unreachableNodes, sizes.unreachableNodes)
-  return { items, total: groups.total, unreachableNodes }
+  return { items: await Promise.all(items), total: groups.total, unreachableNodes }
+}
+
+/** Counts the offsets that the group's replay progress does not cover, without reading records. */
+async function unmarked(
+  cluster: UserCluster,
+  { group, topics }: GroupSummary,
+  sizes: Awaited<ReturnType<typeof logSizes>>,
+): Promise<number> {
+  let count = topics.length === 0 ? Infinity : 0
+  for (const queue of topics) {
+    const topic = deadLetterTopicOf(cluster.node, group, cluster.permissions, queue)
+    if (topic === null) continue
+    for (const { index: partition } of cluster.image.topics.get(topic)?.partitions ?? []) {
+      const log = sizes.of(topic, partition)
+      if (!log || log.startOffset === log.endOffset) continue
+      const source = { topic: queue, group }
+      const marks = new ReplayMarks(adminRequests(cluster), { topic, partition }, source)
+      if (!cluster.permissions.allows('describe', 'group', marks.groupId)) return Infinity
+      const progress = await settled(marks.read())
+      if (progress instanceof HttpError) return Infinity
+      count += progress.countOthers(log.startOffset, log.endOffset)
+    }
+  }
+  return count
 }
 
 type HeaderLookup = (name: string) => string | undefined

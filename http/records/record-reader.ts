@@ -42,6 +42,8 @@ export interface Reading extends ScanLimits {
   readonly form: View['form']
   /** Fails before the first record if a partition is already known to be unavailable. */
   readonly needsAllPartitions?: boolean
+  /** Whether it counts towards the user's searches. By default, a filtered list does. */
+  readonly isSearch?: boolean
   deliver(matches: Match[], progress: () => ScanProgress): Promise<void>
 }
 
@@ -126,7 +128,7 @@ export class RecordReader {
     const context = { ...(await this.contextOf(request, apiContext, reading.form)), isBackward }
     const read = () => this.#read(request, context, reading, apiContext.account)
     // An export counts as a search through both of its passes.
-    const isSearch = reading.form === 'list' && context.view.filter.trim() !== ''
+    const { isSearch = reading.form === 'list' && context.view.filter.trim() !== '' } = reading
     return isSearch ? this.asSearch(apiContext, read) : read()
   }
 

@@ -13,11 +13,17 @@ import type { ApiCluster } from './api-cluster.ts'
 const DEAD = 'errors.deadletterqueue.topic.name'
 
 /** The cluster must have one node. Each queue gets the dead-letter topic `dlq.QUEUE`. */
-export async function startQueues(cluster: ApiCluster, group: string, queues: readonly string[]) {
+export async function startQueues(
+  cluster: ApiCluster,
+  group: string,
+  queues: readonly string[],
+  letterPartitions = 1,
+) {
   const { api, node } = cluster.nodes[0]!
   const client = cluster.client()
-  for (const topic of queues.flatMap((queue) => [queue, `dlq.${queue}`])) {
+  for (const topic of queues) {
     await api.call('createTopic', { topic, partitionCount: 1 })
+    await api.call('createTopic', { topic: `dlq.${topic}`, partitionCount: letterPartitions })
   }
   const entries = queues.flatMap((queue) => [queue, `${queue}:${DEAD}=dlq.${queue}`])
   await alterConfigs(remoteRequests(client), { group }, { 'share.topics': entries.join() })
@@ -35,11 +41,17 @@ export async function startQueues(cluster: ApiCluster, group: string, queues: re
     await client.request(1, shareFetch, { ...session, ...limits, topics })
     return (await api.call('group', { group })).deadLetterTopics?.length === queues.length
   })
+  const startedMs = Date.now()
   const producer = new Producer(client)
   const consumer = new Fetcher(client, { startAt: 'earliest' })
   return {
     /** Adds and fails one job for each group name. The value of a job is its offset. */
-    async fail(topic: string, failedIn: readonly string[], keyText = 'key'): Promise<void> {
+    async fail(
+      topic: string,
+      failedIn: readonly string[],
+      keyText = 'key',
+      partition = 0,
+    ): Promise<void> {
       const offset = await consumer.offset(topic, 0, 'latest')
       const key = Buffer.from(keyText)
       await producer.send(
@@ -51,7 +63,8 @@ export async function startQueues(cluster: ApiCluster, group: string, queues: re
       while (jobs.length < failedIn.length) jobs.push(...(await consumer.poll()))
       const letters = jobs.map((record, at) => {
         const failure = { group: failedIn[at]!, deliveryCount: 1, thrown: '' }
-        return deadLettersOf({ record, position: record, ...failure })[0]!
+        const [letter] = deadLettersOf({ record, position: record, ...failure })
+        return { ...letter!, partition, timestampMs: startedMs + record.offset }
       })
       await producer.send(`dlq.${topic}`, letters)
     },

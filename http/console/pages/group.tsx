@@ -16,7 +16,7 @@ import { Freshness, Loaded, sentence } from '../ui/resource.tsx'
 import { type Column, currentOrder, PagedTable } from '../ui/table.tsx'
 import { Ago, NodeLink, Text, Time, type Tone, TopicLink } from '../ui/text.tsx'
 import { FailedJobsTab } from './failed-jobs.tsx'
-import { KeysTab, PauseButton, QueueTotals } from './queue-jobs.tsx'
+import { KeysTab, PauseButtons, QueueTotals } from './queue-jobs.tsx'
 import { ResetOffsets } from './reset-offsets.tsx'
 
 const TREND_POLL_MS = 5000
@@ -47,7 +47,7 @@ export function GroupPage({ name }: { name: string }) {
   const actions = data && (
     <>
       <Freshness of={resource} />
-      {jobs && <PauseButton group={name} jobs={jobs} />}
+      {jobs && <PauseButtons group={data} jobs={jobs} />}
       <ChangeButton
         label="Delete"
         isAllowed={data.allowed.delete}

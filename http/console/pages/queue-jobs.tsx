@@ -11,6 +11,11 @@ import { Text, TopicLink } from '../ui/text.tsx'
 
 type Jobs = ResponseOf<'queueJobs'>
 
+export function pausedText(paused: readonly string[], queues: readonly string[]): string {
+  if (paused.length >= queues.length) return 'Paused'
+  return `${paused.length} of ${queues.length} queues paused: ${paused.join(', ')}`
+}
+
 export function QueueTotals({ group, jobs }: { group: GroupDetail; jobs: Jobs }) {
   const oldest = `Oldest unfinished: ${lagTime(group.lagSeconds)}`
   return (
@@ -18,7 +23,7 @@ export function QueueTotals({ group, jobs }: { group: GroupDetail; jobs: Jobs })
       <Stat
         label="Waiting"
         tone={jobs.isPaused ? 'warn' : 'plain'}
-        note={jobs.isPaused ? 'Paused' : oldest}
+        note={jobs.isPaused ? <Text value={pausedText(jobs.pausedQueues, group.topics)} /> : oldest}
       >
         {count(jobs.waiting)}
       </Stat>
@@ -91,14 +96,23 @@ export function KeysTab({ group }: { group: GroupDetail }) {
   )
 }
 
-export function PauseButton({ group, jobs }: { group: string; jobs: Jobs }) {
-  const verb = jobs.isPaused ? 'Resume' : 'Pause'
+export function PauseButtons({ group, jobs }: { group: GroupDetail; jobs: Jobs }) {
+  const isRunning = !jobs.isPaused || jobs.pausedQueues.length < group.topics.length
+  return (
+    <>
+      {isRunning && <PauseButton group={group.group} verb="Pause" />}
+      {jobs.isPaused && <PauseButton group={group.group} verb="Resume" />}
+    </>
+  )
+}
+
+function PauseButton({ group, verb }: { group: string; verb: 'Pause' | 'Resume' }) {
   const dialog = (
     <ChangeDialog
       title={`${verb} ${group}`}
       verb={verb}
       route="pauseQueue"
-      request={{ group, isPaused: !jobs.isPaused }}
+      request={{ group, isPaused: verb === 'Pause' }}
     >
       <p>While a queue is paused, jobs can be added and running jobs continue, but none starts.</p>
     </ChangeDialog>

@@ -9,20 +9,25 @@ import { useBlockedGroups } from '../ui/held-back.ts'
 import { Empty, Page } from '../ui/layout.tsx'
 import { EmptyList, Freshness, LoadedList, paging } from '../ui/resource.tsx'
 import { type Column, FilterBox } from '../ui/table.tsx'
-import { Badge, GroupLink } from '../ui/text.tsx'
+import { Badge, GroupLink, Text } from '../ui/text.tsx'
 import { TopicLinks } from './groups.tsx'
+import { pausedText } from './queue-jobs.tsx'
 
 const UPPER_BOUND =
-  'All records in the dead-letter topic, including replayed ones and those of other queues'
+  'The records in the dead-letter topic that are not replayed or discarded, of any queue'
 
 const columnsOf = (blocked: readonly string[]): readonly Column<Queue>[] => [
   {
     label: 'Queue',
     class: 'wide',
-    cell: ({ group, isPaused }) => (
+    cell: ({ group, topics, isPaused, pausedQueues }) => (
       <span class="row">
         <GroupLink name={group} />
-        {isPaused && <Badge tone="warn">Paused</Badge>}
+        {isPaused && (
+          <Badge tone="warn">
+            <Text value={pausedText(pausedQueues, topics)} />
+          </Badge>
+        )}
         {blocked.includes(group) && <Badge tone="warn">Blocked by a transaction</Badge>}
         <FindingBadge matches={({ subject }) => subject.group === group} />
       </span>
@@ -36,12 +41,12 @@ const columnsOf = (blocked: readonly string[]): readonly Column<Queue>[] => [
   {
     label: 'Dead letters',
     class: 'number',
-    cell: ({ group, keepsDeadLetters, deadLetters }) =>
+    cell: ({ group, keepsDeadLetters, failedAtMost }) =>
       !keepsDeadLetters ? (
         <span class="muted">{keepsDeadLetters === null ? 'Unknown' : 'Not kept'}</span>
       ) : (
         <a href={href(['groups', group, 'failed'])} title={UPPER_BOUND}>
-          {Number(deadLetters) > 0 ? `≤ ${count(deadLetters)}` : count(deadLetters)}
+          {Number(failedAtMost) > 0 ? `≤ ${count(failedAtMost)}` : count(failedAtMost)}
         </a>
       ),
   },

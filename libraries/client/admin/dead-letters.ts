@@ -82,17 +82,21 @@ export class DeadLetters {
   readonly #source: { readonly queue: string; readonly group: string }
   /** If set, only the letters with this key are selected. */
   readonly #key: Buffer | undefined
+  /** If set, only the letters below these offsets are selected, and none of other partitions. */
+  readonly #before: ReadonlyMap<number, number> | undefined
 
   constructor(
     cluster: Cluster,
     topic: string,
     source: { queue: string; group: string },
     key?: Buffer,
+    before?: ReadonlyMap<number, number>,
   ) {
     this.topic = topic
     this.#cluster = cluster
     this.#source = source
     this.#key = key
+    this.#before = before
   }
 
   /** Finds the queue's dead-letter topic. Returns undefined if it has none. */
@@ -100,6 +104,7 @@ export class DeadLetters {
     cluster: Cluster,
     queue: string,
     options: Pick<ReplayOptions, 'group' | 'deadLetter' | 'key'>,
+    before?: ReadonlyMap<number, number>,
   ): Promise<DeadLetters | undefined> {
     const { group = queue } = options
     const key = keyOf(options)
@@ -115,7 +120,7 @@ export class DeadLetters {
       if (isUnused && hasCode(error, [TOPIC_AUTHORIZATION_FAILED])) return false
       throw error
     })
-    return exists ? new DeadLetters(cluster, topic, { queue, group }, key) : undefined
+    return exists ? new DeadLetters(cluster, topic, { queue, group }, key, before) : undefined
   }
 
   /**
@@ -129,7 +134,8 @@ export class DeadLetters {
     const ends = await Promise.all(indexes.map((index) => consumer.offset(topic, index, 'latest')))
     const source = { topic: this.#source.queue, group: this.#source.group }
     let left = limit
-    for (const [partition, end] of ends.entries()) {
+    for (const [partition, latest] of ends.entries()) {
+      const end = this.#before ? Math.min(latest, this.#before.get(partition) ?? 0) : latest
       const marks = new ReplayMarks(remoteRequests(this.#cluster), { topic, partition }, source)
       const stored = await marks.read()
       // Progress past the end belongs to records that have been truncated.
