@@ -11,6 +11,7 @@ import { deleteOffsets } from '../../libraries/client/admin/groups.ts'
 import { applyWholeReset } from '../../libraries/client/admin/offsets.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { Fetcher } from '../../libraries/client/fetcher.ts'
+import { PARTITIONERS } from '../../libraries/client/partitioner.ts'
 import { type App, app, json, string, topic } from '../../libraries/streams/app.ts'
 import type { Run } from '../../libraries/streams/run.ts'
 import { Site } from './backlog/site.ts'
@@ -20,12 +21,19 @@ const [usage, out] = [numbers('usage'), numbers('out')]
 const KEYS = [...'abcdefgh']
 const GROUP = { name: 'meter', isShare: false }
 
-const meter = (isRekeyed = false, name = 'meter') =>
+const meter = (
+  isRekeyed = false,
+  name = 'meter',
+  options: { partitioner?: 'any' | 'kafkajs-legacy' } = {},
+) =>
   app(name, (t) => {
-    const read = t.stream(usage)
+    const read = t.stream(usage, options)
     const keyed = isRekeyed ? read.keyBy('by-key', (_, key) => key, string) : read
     return { sums: keyed.reduce('sums', (a, b) => a + b) }
   })
+
+/** The program with `keyBy`, on the state of the one without it. */
+const rekeyed = () => Object.assign(meter(true), { accepted: ['sums'] })
 
 class Stage {
   readonly site: Site
@@ -33,6 +41,8 @@ class Stage {
   readonly requests
   /** The number of records that have been written for each key. */
   total = 0
+  /** Returns the partition of a key, unless the producer chooses it. */
+  partitionOf: ((key: string, count: number) => number) | undefined
   lastRun: Run | undefined
   #starts = 0
 
@@ -47,7 +57,14 @@ class Stage {
   }
 
   async write(rounds: number): Promise<void> {
-    const round = KEYS.map((key) => ({ key, value: 1 }))
+    const { length } = (await this.ask(this.site.client.refresh('usage'))).partitions
+    const round = KEYS.map((key) => {
+      return {
+        key,
+        value: 1,
+        ...(this.partitionOf && { partition: this.partitionOf(key, length) }),
+      }
+    })
     await this.site.write('usage', Array.from({ length: rounds }, () => round).flat())
     this.total += rounds
   }
@@ -64,11 +81,21 @@ class Stage {
   }
 
   async expectStop(program: App, message: RegExp): Promise<void> {
+    assert.match(await this.stopOf(program), message)
+  }
+
+  /** Runs a program until it fails, and returns the error. */
+  async stopOf(program: App): Promise<string> {
     const name = `host-${this.#starts++}`
     const running = this.site.launch(name, () => program).then((run) => run.finished)
-    await assert.rejects(this.ask(running), message)
+    let message = 'the program has not stopped'
+    running.catch((error: unknown) => {
+      message = String(error)
+    })
+    await this.site.runFor(10_000)
     await this.ask(this.site.running.get(name)!.end())
     this.site.running.delete(name)
+    return message
   }
 
   /** Commits an offset without metadata or checks, as Kafka's tools do. */
@@ -90,6 +117,26 @@ class Stage {
   async checkReset(): Promise<void> {
     const own = await this.ask(provenTopics(this.site.client, 'meter', []))
     await this.ask(checkCanRebuild(this.site.client, 'meter', own))
+  }
+
+  /** Adds partitions without checks, as Kafka's tools do. */
+  async grow(count: number): Promise<void> {
+    const topics = [{ name: 'usage', count, assignments: null }]
+    const body = { topics, timeoutMs: 5000, validateOnly: false }
+    await this.ask(this.site.client.request(1, createPartitions, body))
+    await this.site.runFor(1000)
+  }
+
+  /** Leaves the topology as a release does that writes no checkpoints. */
+  async markCheckpointsRemoved(): Promise<void> {
+    const { topology: stored } = this.lastRun!.topology
+    const topology = { ...stored, __offsets: { ...stored['__offsets'], isRemoved: true } }
+    await this.site.write('meter-__topology-changelog', [{ key: 'topology', value: topology }])
+  }
+
+  async forgetCheckpoints(): Promise<void> {
+    await this.ask(this.admin.deleteTopics(['meter-__offsets-changelog']))
+    await this.markCheckpointsRemoved()
   }
 
   async recreate(name: string): Promise<void> {
@@ -148,18 +195,12 @@ describe('the state and the offsets of a stream application', () => {
     it(`are compared after a release that wrote no checkpoints, with ${guarantee}`, () =>
       play('none', 1, async (stage) => {
         const { site, admin } = stage
-        const forget = async () => {
-          await stage.ask(admin.deleteTopics(['meter-__offsets-changelog']))
-          const { topology: stored } = stage.lastRun!.topology
-          const topology = { ...stored, __offsets: { ...stored['__offsets'], isRemoved: true } }
-          await site.write('meter-__topology-changelog', [{ key: 'topology', value: topology }])
-        }
         site.guarantee = guarantee
         await stage.write(5)
         await stage.expect(meter(true))
-        await forget()
+        await stage.forgetCheckpoints()
         await stage.expect(meter(true))
-        await forget()
+        await stage.forgetCheckpoints()
         await stage.setOffset(0, 8)
         await stage.expectStop(meter(true), /has state in meter-sums-changelog/)
         await stage.ask(deleteOffsets(stage.requests, 'meter', 'usage', 1))
@@ -178,6 +219,7 @@ describe('the state and the offsets of a stream application', () => {
       const rewind = (name: string) => stage.ask(admin.resetOffsets(name, { to: 'earliest' }))
       await assert.rejects(rewind('meter'), /meter is a stream application/)
       const copy = () => app('copy', (t) => t.stream(usage, { startAt: 'latest' }).to(out))
+      await stage.expect(meter(false, 'copy-2'))
       await site.start('a', copy)
       await site.runFor(1000)
       await site.stop('a')
@@ -256,6 +298,7 @@ describe('the state and the offsets of a stream application', () => {
         await stage.ask(deleteOffsets(stage.requests, 'meter', 'usage', 1))
         await stage.ask(stage.admin.resetOffsets('meter', { topic: 'usage', to: 'earliest' }))
         for (const _ of [1, 2]) await stage.expect(meter())
+        await assert.rejects(stage.checkReset(), /records that usage no longer has/)
       }))
 
     it(`do not continue with a changelog that is replaced ${when}`, () =>
@@ -303,25 +346,209 @@ describe('the state and the offsets of a stream application', () => {
       assert.equal(configs['segment.bytes']!.value, String(4 * 1024 * 1024))
     }))
 
-  it('keep an input from gaining partitions, unless the program begins with keyBy', () =>
-    play('grow', 2, async (stage) => {
-      const { site, admin } = stage
+  it('can be moved back from a skip, but not past the checkpoint', () =>
+    play('undo', 1, async (stage) => {
+      const move = (to: 'latest' | number) => stage.ask(stage.admin.resetOffsets('meter', { to }))
+      for (const undo of [() => move(8 * (stage.total - 9)), () => stage.resume()]) {
+        await stage.write(1)
+        await stage.expect(meter())
+        const offset = 8 * stage.total
+        await stage.write(9)
+        await move('latest')
+        await assert.rejects(move(offset - 1), new RegExp(`up to offset ${offset},`))
+        await undo()
+        await stage.expect(meter())
+      }
+    }))
+
+  for (const guarantee of ['exactly-once', 'at-least-once'] as const) {
+    it(`continue after a release whose offsets have no times, with ${guarantee}`, () =>
+      play('rollback', 1, async (stage) => {
+        const between = 'meter-by-key-repartition'
+        stage.site.guarantee = guarantee
+        await stage.write(2)
+        await stage.expect(meter(true))
+        const offsets = await stage.ask(stage.admin.listGroupOffsets('meter'))
+        const { offset } = offsets.find(({ topic }) => topic === between)!
+        await stage.site.write(between, [{ key: 'other', value: 1 }])
+        const id = guarantee === 'exactly-once' ? 'meter-0123456789abcdef' : ''
+        await stage.setOffset(0, offset + 1, id, between)
+        await stage.write(1)
+        await stage.expect(meter(true))
+      }))
+  }
+
+  for (const isRekeyed of [false, true]) {
+    it(`are compared in each partition if there are no checkpoints, keyBy ${isRekeyed}`, () =>
+      play('one rewound', 2, async (stage) => {
+        await stage.write(5)
+        await stage.expect(meter(isRekeyed))
+        await stage.forgetCheckpoints()
+        await stage.setOffset(0, 0)
+        await stage.expectStop(meter(isRekeyed), /has state in meter-sums-changelog/)
+      }))
+  }
+
+  it('stop at deleted records of a partition that was added while the program was stopped', () =>
+    play('added gap', 1, async (stage) => {
+      await stage.write(1)
+      await stage.expect(meter(true))
+      await stage.ask(stage.admin.createPartitions('usage', 2))
+      await stage.site.runFor(1000)
+      stage.partitionOf = () => 1
+      await stage.write(10)
+      await stage.expire(64, 1)
+      await stage.expectStop(meter(true), /offsets 0 to 63 of usage-1 were deleted/)
+      const where = { topic: 'usage', partitions: [1] }
+      await stage.ask(stage.admin.resetOffsets('meter', { ...where, to: 'earliest' }))
+      await stage.expect(meter(true), 3)
+    }))
+})
+
+describe('the advice for an application that cannot continue', () => {
+  const REBUILD = /under a new name, or run: npx odradek streams reset meter/
+  const messageOf = (failing: Promise<unknown>) => failing.then(() => 'passed', String)
+
+  /** Causes every error that could advise a rebuild, and returns the messages. */
+  async function messagesOf(stage: Stage): Promise<string[]> {
+    const rewind = stage.admin.resetOffsets('meter', { to: 'earliest' })
+    const messages = [await messageOf(stage.ask(rewind))]
+    const added = app('meter', (t) => t.stream(usage).count('added'))
+    messages.push(await stage.stopOf(added))
+    await stage.ask(stage.admin.deleteTopics(['meter-sums-changelog']))
+    messages.push(await stage.stopOf(meter()))
+    await stage.ask(stage.admin.deleteGroups(['meter']))
+    return [...messages, await stage.stopOf(meter())]
+  }
+
+  it('is to rebuild the state if the input is complete', () =>
+    play('complete', 1, async (stage) => {
       await stage.write(5)
       await stage.expect(meter())
-      await assert.rejects(stage.ask(admin.createPartitions('usage', 3)), /meter .*keyBy/)
-      await stage.ask(admin.createPartitions('out', 3))
-      const topics = [{ name: 'usage', count: 3, assignments: null }]
-      const body = { topics, timeoutMs: 5000, validateOnly: false }
-      await stage.ask(site.client.request(1, createPartitions, body))
-      await site.runFor(1000)
-      await stage.ask(site.client.refresh('usage'))
+      for (const message of await messagesOf(stage)) assert.match(message, REBUILD)
+      await stage.checkReset()
+      await stage.expect(meter(false, 'meter-2'))
+    }))
+
+  it('names the deleted records otherwise, and never discards the state', () =>
+    play('incomplete', 1, async (stage) => {
       await stage.write(5)
-      await stage.expectStop(meter(), /usage has 3 partitions.*keyBy/)
-      await stage.expect(meter(true, 'meter-2'))
-      await stage.ask(admin.deleteGroups(['meter']))
-      await stage.ask(admin.createPartitions('usage', 5))
-      await stage.ask(site.client.refresh('usage'))
+      await stage.expect(meter())
+      await stage.expire(13)
+      for (const message of [await messageOf(stage.checkReset()), ...(await messagesOf(stage))]) {
+        assert.match(message, /usage-0 before offset 13 were deleted/)
+        assert.doesNotMatch(message, /under a new name|streams (reset|delete)/)
+      }
+    }))
+
+  it('considers an input that is no longer read', () =>
+    play('inputs', 1, async (stage) => {
+      const reading = (...topics: (typeof usage)[]) =>
+        app('meter', (t) => {
+          const merged = topics.map((one) => t.stream(one)).reduce((a, b) => a.merge(b))
+          return { sums: merged.reduce('sums', (a, b) => a + b) }
+        })
       await stage.write(5)
-      await stage.expect(meter(true, 'meter-2'))
+      await stage.expect(reading(usage, out))
+      await stage.expect(reading(out))
+      await assert.rejects(stage.checkReset(), /records that usage no longer has, or that the/)
+    }))
+
+  it('considers an input that reaches the state through a topic of the program', () =>
+    play('through', 1, async (stage) => {
+      const relayed = app('meter', (t) => {
+        t.stream(usage).to(out)
+        return { sums: t.stream(out).reduce('sums', (a, b) => a + b) }
+      })
+      await stage.write(5)
+      await stage.expect(relayed)
+      await assert.rejects(stage.checkReset(), /writes and reads out/)
+      await stage.expire(7)
+      await assert.rejects(stage.checkReset(), /usage-0 before offset 7 were deleted/)
+    }))
+
+  it('considers an input whose offsets were deleted', () =>
+    play('partial', 1, async (stage) => {
+      const merged = app('meter', (t) => {
+        const both = t.stream(usage).merge(t.stream(out))
+        return { sums: both.reduce('sums', (a, b) => a + b) }
+      })
+      await stage.write(5)
+      await stage.expect(merged)
+      await stage.expire(7)
+      await stage.ask(deleteOffsets(stage.requests, 'meter', 'usage', 1))
+      await assert.rejects(stage.checkReset(), /usage-0 before offset 7 were deleted/)
+      await stage.forgetCheckpoints()
+      await stage.expectStop(merged, /has state in meter-sums-changelog/)
+    }))
+
+  it('is not to reset state whose release did not note the topics that it writes', () =>
+    play('unknown', 1, async (stage) => {
+      await stage.write(5)
+      await stage.expect(meter())
+      await stage.forgetCheckpoints()
+      await stage.setOffset(0, 40, 'meter-0123456789abcdef 5 5')
+      await assert.rejects(stage.checkReset(), /whether it writes usage/)
+      await assert.rejects(stage.ask(stage.admin.createPartitions('usage', 3)), /meter .*keyBy/)
+      await stage.expect(meter())
+      await stage.checkReset()
+    }))
+
+  it('is a new topic for a table that needs more partitions, if the input is complete', () =>
+    play('table', 1, async (stage) => {
+      const { site, admin } = stage
+      await site.create('rows', 1, { 'cleanup.policy': 'compact' })
+      await stage.write(5)
+      const program = app('meter', (t) => {
+        t.table('rows', numbers('rows'))
+        return { sums: t.stream(usage).reduce('sums', (a, b) => a + b) }
+      })
+      await stage.expect(program)
+      const grow = () => messageOf(stage.ask(admin.createPartitions('rows', 3)))
+      assert.match(await grow(), /to a new topic/)
+      assert.doesNotMatch(await grow(), /keyBy/)
+      await stage.expire(13)
+      assert.match(await grow(), /usage-0 before offset 13 were deleted/)
+      assert.doesNotMatch(await grow(), /to a new topic/)
+    }))
+})
+
+describe('an input that gains partitions', () => {
+  for (const partitioner of ['java', 'librdkafka', 'kafkajs-legacy'] as const) {
+    for (const isForced of [false, true]) {
+      const when = isForced ? 'after' : 'before'
+      it(`keeps state placed by ${partitioner} if keyBy is added ${when} that`, () =>
+        play('grow', 3, async (stage) => {
+          const { admin } = stage
+          stage.partitionOf = (key, count) => PARTITIONERS[partitioner]!(Buffer.from(key), count)!
+          const first = meter(
+            false,
+            'meter',
+            partitioner === 'kafkajs-legacy' ? { partitioner } : {},
+          )
+          await stage.write(5)
+          await stage.expect(first)
+          for (const partition of [0, 1, 2]) await stage.expire(-1, partition)
+          await assert.rejects(stage.ask(admin.createPartitions('usage', 5)), /meter .*keyBy/)
+          await stage.ask(admin.createPartitions('out', 5))
+          if (isForced) await stage.grow(5)
+          await stage.write(1)
+          if (isForced) await stage.expectStop(first, /usage has 5 partitions.*keyBy/)
+          await stage.expectStop(meter(true), /accept: \['sums'\]/)
+          await stage.expect(rekeyed())
+          await stage.ask(admin.createPartitions('usage', 7))
+          await stage.site.runFor(1000)
+          await stage.write(5)
+          await stage.expect(meter(true))
+        }))
+    }
+  }
+
+  it('cannot keep state that no partitioner has placed', () =>
+    play('any', 3, async (stage) => {
+      stage.partitionOf = () => 1
+      await stage.write(5)
+      await stage.expect(meter(false, 'meter', { partitioner: 'any' }))
+      await stage.expectStop(rekeyed(), /sums .* no known partitioner/)
     }))
 })

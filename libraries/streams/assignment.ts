@@ -135,11 +135,12 @@ export class Assignment implements Holder, CommitListener {
 
   /** Determines a partition's starting offset, and migrates and restores its state stores. */
   async #load(found: Found, isWanted: () => boolean) {
-    const { topics, topology, options, tasks, app } = this.#run
+    const { topics, topology, options, tasks, app, checkpoints } = this.#run
     const { topic, partition } = found
-    const { offset, metadata } = this.#recreated.has(keyOf(found))
-      ? { offset: 0, metadata: '' }
-      : found
+    // A coordinator can offer the log start offset for an added partition, which would hide a gap.
+    const isUnread =
+      this.#recreated.has(keyOf(found)) || (topology.wasAdded(found) && checkpoints.isUnread(found))
+    const { offset, metadata } = isUnread ? { offset: 0, metadata: '' } : found
     const isAdded = topics.isAdded({ topic, partition })
     const startAt = isAdded ? 'earliest' : topology.startOf({ topic, partition })
     const from = offset ?? (await this.fetcher.startOf({ topic, partition }, startAt))

@@ -6,18 +6,17 @@
  * before the offsets with which they are compared, so a concurrent commit cannot seem a rewind.
  */
 
+import { StateError } from './state-error.ts'
 import { bytesOf } from '../../base/byte-text.ts'
 import { commandOf } from '../../base/shell-command.ts'
 import { ZERO_UUID } from '../../base/wire/schema.ts'
+import { CHOSEN, TRUNCATED } from '../client/admin/stream-apps.ts'
 import {
   CHECKPOINTS_SUFFIX,
-  CHOSEN,
   type Checkpoint,
-  conflict,
+  isOwnMetadata,
   isRepartitionTopic,
-  reprocessAdvice,
-  TRUNCATED,
-} from '../client/admin/stream-apps.ts'
+} from '../client/admin/stream-topics.ts'
 import type { Cluster } from '../client/cluster.ts'
 import type { CommittedPosition } from '../client/group/offsets.ts'
 import { type Definition, hasState, sourcesOf } from './graph/definition.ts'
@@ -51,6 +50,16 @@ export class Checkpoints {
 
   get isEmpty(): boolean {
     return this.#all.size === 0
+  }
+
+  /** Whether the state includes any record. */
+  get hasProgress(): boolean {
+    return [...this.#all.values()].some(({ offset }) => offset > 0)
+  }
+
+  /** Whether an application with state has never committed an offset for a partition. */
+  isUnread(found: Found): boolean {
+    return this.#isKept && !found.metadata && !this.#all.has(keyOf(found))
   }
 
   /** Reads the new checkpoints. With `isComplete`, this waits for open transactions. */
@@ -135,10 +144,15 @@ export class Checkpoints {
     return this.#cluster.known(topic)?.id ?? ZERO_UUID
   }
 
+  /** Whether an instance has committed an offset, as opposed to a tool or the coordinator. */
+  #isOwn({ offset, metadata = '' }: Found): boolean {
+    return offset !== undefined && isOwnMetadata(this.#app.name, metadata)
+  }
+
   #isOwnAndCurrent(found: Found): boolean {
     const { offset = 0, inputId } = this.#all.get(keyOf(found)) ?? {}
     const isSameTopic = inputId === undefined || inputId === this.#idOf(found.topic)
-    return isOwn(found) && found.offset! >= offset && isSameTopic
+    return this.#isOwn(found) && found.offset! >= offset && isSameTopic
   }
 
   #resolve(found: Found): Found {
@@ -150,13 +164,13 @@ export class Checkpoints {
     const isCopy = checkpoint.ownId !== this.#idOf(this.topic)
     if (!isCopy && checkpoint.inputId !== this.#idOf(topic))
       return this.#inNewTopic(found, checkpoint)
-    if (isOwn(found)) {
+    if (this.#isOwn(found)) {
       // A mirror can renumber the records, and a backup can fall within an at-least-once commit.
       const isExact = !isCopy && transactionalIdIn(checkpoint.metadata) !== ''
       if (offset >= checkpoint.offset || !isExact) return found
     } else if (
       offset === checkpoint.offset ||
-      (offset > checkpoint.offset && this.#maySkip(found))
+      (offset > checkpoint.offset && this.#maySkip(found, checkpoint))
     ) {
       return { ...found, metadata: checkpoint.metadata }
     } else if (found.metadata === TRUNCATED) {
@@ -165,16 +179,20 @@ export class Checkpoints {
     const { name } = this.#app
     const effect = offset > checkpoint.offset ? 'lose records' : 'count records twice'
     const has = offset === -1 ? 'has no offset there' : `is at offset ${offset}`
-    throw conflict(
+    throw new StateError(
       `the state of ${name} includes ${topic}-${partition} up to offset ${checkpoint.offset}, ` +
         `but its group ${has}, so it would ${effect}. To continue where it stopped, ` +
-        `run \`${commandOf('npx odradek streams resume', [name])}\`. ${reprocessAdvice(name)}`,
+        `run \`${commandOf('npx odradek streams resume', [name])}\``,
     )
   }
 
-  /** The state needs every record of a repartition topic, unless retention has deleted it. */
-  #maySkip({ topic, metadata }: Found): boolean {
-    return metadata === CHOSEN || !isRepartitionTopic(this.#app.name, topic)
+  /**
+   * The state needs every record of a repartition topic, unless retention has deleted it. Without
+   * transactions, an instance that writes no checkpoints commits no metadata there, like a tool.
+   */
+  #maySkip({ topic, metadata }: Found, checkpoint: Checkpoint): boolean {
+    if (metadata === CHOSEN || transactionalIdIn(checkpoint.metadata) === '') return true
+    return !isRepartitionTopic(this.#app.name, topic)
   }
 
   /** Handles a topic that was recreated or restored without the application's own topics. */
@@ -185,7 +203,7 @@ export class Checkpoints {
     if (checkpoint.offset === 0 || sources.some(({ source }) => source!.isOwn)) return found
     if (sources.every(({ store }) => store !== undefined)) {
       // A table that reads its topic from the beginning drops the rows that the topic lacks.
-      const isCurrent = isOwn(found) && offset >= checkpoint.offset
+      const isCurrent = this.#isOwn(found) && offset >= checkpoint.offset
       return isCurrent ? found : { topic, partition, offset: undefined }
     }
     const isChosen = found.metadata === CHOSEN || found.metadata === TRUNCATED
@@ -193,10 +211,6 @@ export class Checkpoints {
     throw recreatedInput(this.#app, topic)
   }
 }
-
-/** Whether an instance has committed an offset, as opposed to a tool or the coordinator. */
-const isOwn = ({ offset, metadata }: Found): boolean =>
-  offset !== undefined && progressIn(metadata).timeMs !== undefined
 
 /** Returns the metadata of a checkpoint for a log whose offsets now belong to other records. */
 function withoutProcessed({ metadata }: Checkpoint): string {
@@ -211,9 +225,9 @@ export function recreatedInput({ name }: Definition, topic: string): Error {
     [name],
     ['--topic', topic, '--to', 'beginning'],
   )
-  return conflict(
+  return new StateError(
     `topic ${topic} was recreated or restored, and the state of ${name} may already include its ` +
       `records. To keep the state, run \`${remove}\` and \`${reset}\`, or give --to the position ` +
-      `of the first record that is new. ${reprocessAdvice(name)}`,
+      `of the first record that is new`,
   )
 }

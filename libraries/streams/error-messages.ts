@@ -1,9 +1,10 @@
 /** User-facing error messages for missing topics, denied access and unreachable brokers. */
 
+import { StateError } from './state-error.ts'
 import { messageOf, UserError } from '../../base/errors.ts'
 import { commandOf } from '../../base/shell-command.ts'
 import { MESSAGE_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
-import { conflict, reprocessAdvice } from '../client/admin/stream-apps.ts'
+import { conflict } from '../client/admin/stream-apps.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { KafkaError } from '../client/errors.ts'
 import type { Truncation } from '../client/fetcher.ts'
@@ -46,10 +47,9 @@ export function unwritable(topic: string, error: unknown): unknown {
 }
 
 export function lostTopic({ name }: Definition, topic: string): UserError {
-  return conflict(
+  return new StateError(
     `the internal topic ${topic} was deleted or replaced, so the state of ${name} no longer ` +
-      `matches its offsets. Restore all topics of ${name} from one backup, or give the topic's ` +
-      `operator a new name. ${reprocessAdvice(name)}`,
+      `matches its offsets. Restore all topics of ${name} from one backup`,
   )
 }
 

@@ -3,8 +3,10 @@
  * check of its keys all use: the declared one, or else the stored one, or else one that fits a
  * sample of its keys (decision 38).
  */
+
 import { bytesOf, textOf } from '../../base/byte-text.ts'
 import { UserError } from '../../base/errors.ts'
+import { topicExists } from '../client/admin/setup.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { BatchReader, type FetchedBatches } from '../client/fetched-batches.ts'
 import { Fetcher } from '../client/fetcher.ts'
@@ -13,6 +15,7 @@ import type { Part, Source } from './graph/graph.ts'
 import { declaredIn, type PartitionerName, partitionBy } from './graph/partitioners.ts'
 import { CLOCK_KEY, PREFIX, storeKey } from './state/layout.ts'
 import type { StoredTopology } from './stored-topology.ts'
+import type { Store } from './stores/store.ts'
 
 /** The number of distinct keys to sample, enough to make a chance match unlikely. */
 const SAMPLE_KEYS = 12
@@ -54,7 +57,7 @@ export class PartitionerChoice {
     if (declared !== undefined && declared !== 'any') return this.#declare(declared)
     this.name ??= this.#stored()
     for (const { name: topic, key: codec } of this.#topics) {
-      const sample = await this.#sample(topic)
+      const sample = await sampleOf(this.#cluster, topic)
       // A schema may not be loaded yet, so such keys are not decoded.
       if (codec !== undefined && codec.framing === undefined) {
         const isForeign = (key: Buffer) => !ownKeyOf(codec, key, []).equals(key)
@@ -108,7 +111,7 @@ export class PartitionerChoice {
   }
 
   #keyOf(topic: string): string {
-    return `partitioner ${topic} ${this.#cluster.known(topic)?.id}`
+    return partitionerKeyOf(this.#cluster, topic)
   }
 
   #stored(): PartitionerName | undefined {
@@ -121,7 +124,7 @@ export class PartitionerChoice {
   }
 
   #fits(name: PartitionerName, sample: Sample): boolean {
-    return [...sample].every(([key, at]) => partitionBy(name, bytesOf(key), this.#count) === at)
+    return fits(name, sample, this.#count)
   }
 
   #isAmbiguous(sample: Sample): boolean {
@@ -132,33 +135,52 @@ export class PartitionerChoice {
   async #strandedBy(partitioner: PartitionerName): Promise<string | undefined> {
     const earlier = [this.#stored() ?? INFERRED].flat()
     for (const { store } of this.hasRepartitionTopic ? this.#part.stores : []) {
-      const { isCopy, isPlaced, kind, changelog, name } = store!
-      if (isCopy || !isPlaced || kind === 'subscriptions' || kind === 'join') continue
-      const sample = await this.#sample(changelog, (key) => {
-        const own = storeKey(kind, key)
-        return own === CLOCK_KEY ? undefined : own?.slice(PREFIX[kind])
-      })
-      const fits = (one: PartitionerName) => this.#fits(one, sample)
-      if (!fits(partitioner) && earlier.some(fits)) return name
+      const sample = await sampleState(this.#cluster, store!)
+      const isFit = (one: PartitionerName) => this.#fits(one, sample)
+      if (!isFit(partitioner) && earlier.some(isFit)) return store!.name
     }
     return undefined
   }
+}
 
-  async #sample(topic: string, keyOf = (key: string): string | undefined => key): Promise<Sample> {
-    const sample: Sample = new Map()
-    const { length } = (await this.#cluster.topic(topic)).partitions
-    if (length < 2) return sample
-    const options = { startAt: 'earliest', maxWaitMs: 0, partitionBytes: SAMPLE_BYTES } as const
-    const consumer = new Fetcher(this.#cluster, options)
-    await consumer.assign(Array.from({ length }, (_, partition) => ({ topic, partition })))
-    for (let polls = 0; polls < SAMPLE_POLLS; polls++) {
-      const records = await consumer.poll()
-      for (const { key, partition } of records) {
-        const own = key === null ? undefined : keyOf(textOf(key))
-        if (own !== undefined && sample.set(own, partition).size === SAMPLE_KEYS) return sample
-      }
-      if (records.length === 0) break
+/** Returns the key under which the partitioner of an input topic is noted. */
+export function partitionerKeyOf(cluster: Cluster, topic: string): string {
+  return `partitioner ${topic} ${cluster.known(topic)?.id}`
+}
+
+export function fits(name: PartitionerName, sample: Sample, count: number): boolean {
+  return [...sample].every(([key, at]) => partitionBy(name, bytesOf(key), count) === at)
+}
+
+/** Samples the record keys in a store's changelog, if its entries show them. */
+export async function sampleState(cluster: Cluster, store: Store): Promise<Sample> {
+  const { isCopy, isPlaced, kind, changelog } = store
+  if (isCopy || !isPlaced || kind === 'subscriptions' || kind === 'join') return new Map()
+  if (!cluster.known(changelog) && !(await topicExists(cluster, changelog))) return new Map()
+  return sampleOf(cluster, changelog, (key) => {
+    const own = storeKey(kind, key)
+    return own === CLOCK_KEY ? undefined : own?.slice(PREFIX[kind])
+  })
+}
+
+async function sampleOf(
+  cluster: Cluster,
+  topic: string,
+  keyOf = (key: string): string | undefined => key,
+): Promise<Sample> {
+  const sample: Sample = new Map()
+  const { length } = (await cluster.topic(topic)).partitions
+  if (length < 2) return sample
+  const options = { startAt: 'earliest', maxWaitMs: 0, partitionBytes: SAMPLE_BYTES } as const
+  const consumer = new Fetcher(cluster, options)
+  await consumer.assign(Array.from({ length }, (_, partition) => ({ topic, partition })))
+  for (let polls = 0; polls < SAMPLE_POLLS; polls++) {
+    const records = await consumer.poll()
+    for (const { key, partition } of records) {
+      const own = key === null ? undefined : keyOf(textOf(key))
+      if (own !== undefined && sample.set(own, partition).size === SAMPLE_KEYS) return sample
     }
-    return sample
+    if (records.length === 0) break
   }
+  return sample
 }

@@ -12,6 +12,7 @@ const COORDINATOR_WAIT_MS = 60_000
 export interface GroupPosition extends Position {
   /** False if a tool or the coordinator has set the offset. */
   readonly hasMetadata: boolean
+  readonly hasTransactionalId: boolean
 }
 
 /** Returns all the positions of the group, without waiting for open transactions. */
@@ -36,6 +37,7 @@ export async function committedPositions(
         partition,
         offset,
         hasMetadata: Boolean(metadata),
+        hasTransactionalId: metadata?.startsWith(`${app.name}-`) === true,
         ...progressIn(metadata ?? ''),
       }
     })

@@ -4,6 +4,7 @@
  * global tables. The other loops keep no state: they poll for what the tasks need to know.
  */
 
+import { StateError } from './state-error.ts'
 import { within } from '../../base/clock.ts'
 import { messageOf } from '../../base/errors.ts'
 import { PrometheusMetrics } from '../../base/real/exposition.ts'
@@ -130,8 +131,8 @@ export class Run implements RunContext {
 
   /** Checks and creates the topics. It may be repeated after an error. */
   async prepare(): Promise<void> {
-    await this.topology.check(this.tasks.waiter, this.checkpoints)
-    await this.topics.prepare()
+    await this.#advised(this.topology.check(this.tasks.waiter, this.checkpoints))
+    await this.#advised(this.topics.prepare())
     this.#enter({ name: 'starting' })
   }
 
@@ -144,7 +145,7 @@ export class Run implements RunContext {
     if (this.options.isDraining === true) await this.#stopClock()
     await commits.committer.open()
     await membership.start()
-    await this.#assignment.whenOpen()
+    await this.#advised(this.#assignment.whenOpen())
     if (!this.isClosed) await this.withRetries(() => this.topology.confirm())
     this.#enter({ name: 'running' })
     if (this.isClosed) return
@@ -159,6 +160,12 @@ export class Run implements RunContext {
     void this.#repeat(async () => {
       if (this.topics.facts.isUndecided) await this.topics.facts.readPartitioners()
     }, PARTITIONER_EVERY_MS)
+  }
+
+  async #advised(step: Promise<unknown>): Promise<void> {
+    await step.catch(async (error: unknown) => {
+      throw await StateError.advised(error, this.cluster, this.app.name)
+    })
   }
 
   /** Lets every partition reach the time of the most advanced one, which releases all records. */
@@ -224,7 +231,8 @@ export class Run implements RunContext {
     return this.#closing
   }
 
-  async #close(): Promise<void> {
+  /** The cluster stays open until `lookUp` has finished. */
+  async #close(lookUp?: Promise<unknown>): Promise<void> {
     this.#enter({ name: 'closed' })
     this.#assignment.fetcher.wake()
     this.tasks.waiter.close()
@@ -232,6 +240,7 @@ export class Run implements RunContext {
     await this.#assignment.drain(this.tasks.partitions, this.#fetching)
     // Do not wait long for unreachable brokers: uncommitted records are processed again.
     await within(this.cluster.clock, LAST_COMMIT_MS, this.#assignment.commits.commitAll())
+    if (lookUp !== undefined) await within(this.cluster.clock, LAST_COMMIT_MS, lookUp)
     await this.end()
   }
 
@@ -250,10 +259,11 @@ export class Run implements RunContext {
     // Closing makes the requests in flight fail, also after a start that was rejected.
     if (this.isClosed) return
     this.#enter({ name: 'failed', reason: messageOf(error) })
+    const advised = StateError.advised(error, this.cluster, this.app.name)
     // Work that finished before the failure is still committed.
-    this.#closing = this.#close()
+    this.#closing = this.#close(advised)
       .catch(() => this.end())
-      .then(() => this.#settle!.reject(error))
+      .then(async () => this.#settle!.reject(await advised))
   }
 
   async fail(error: unknown): Promise<void> {

@@ -1,20 +1,30 @@
 /** Keeps the description of an application in the cluster, and checks each release against it. */
+import { StateError } from './state-error.ts'
 import { bytesOf } from '../../base/byte-text.ts'
 import { TOPIC_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
 import { ZERO_UUID } from '../../base/wire/schema.ts'
 import { topicExists } from '../client/admin/setup.ts'
-import { conflict, isRepartitionTopic, reprocessAdvice } from '../client/admin/stream-apps.ts'
+import { CHECKPOINTS, isRepartitionTopic } from '../client/admin/stream-topics.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { hasCode } from '../client/errors.ts'
 import { Producer } from '../client/producer.ts'
 import type { Checkpoints } from './checkpoints.ts'
 import { lostTopic } from './error-messages.ts'
 import { isDeclared } from './graph/dataflow.ts'
-import { type Definition, hasState, inputsOf, isPinned, startAtOf } from './graph/definition.ts'
+import {
+  type Definition,
+  hasState,
+  inputsOf,
+  isPinned,
+  sourcesOf,
+  startAtOf,
+} from './graph/definition.ts'
+import type { PartitionerName } from './graph/partitioners.ts'
 import { internalTopicsOf } from './graph/topics.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
 import type { Output, Position, TopicPartition } from './partition.ts'
 import { committedPositions, type GroupPosition } from './predecessors.ts'
+import { inheritedPartitioners } from './rekeyed-state.ts'
 import { checkFunctions } from './release-check.ts'
 import { stateFetcher, TopicChangelog } from './state/changelog.ts'
 import type { SchemaWaiter } from './stores/schema-codecs.ts'
@@ -36,15 +46,19 @@ import {
 
 const KEY = 'topology'
 /** The checkpoint topic is described like a store, by which commands find it. */
-const CHECKPOINTS = '__offsets'
 const CHECKPOINT_STORE = { form: 'checkpoints', keys: '' }
 /** `odradek streams reset` needs to know the inputs that the application writes itself. */
 const writesKeyOf = (topic: string): string => `writes ${topic}`
+/** It also needs to know the topics whose records in the state cannot be read again. */
+const lostKeyOf = (topic: string): string => `lost ${topic}`
+const firstCountKeyOf = (topic: string): string => `partitions ${topic}`
 const idKeyOf = (topic: string): string => `id ${topic}`
 const startIdOf = (topic: string): string => `${topic} start`
 
 export class StoredTopology {
   topology: Topology = {}
+  /** The partitioners that repartition topics and changelogs have taken over from an input. */
+  inherited: ReadonlyMap<string, PartitionerName> = new Map()
   readonly #cluster: Cluster
   readonly #app: Definition
   readonly #topic: string
@@ -91,6 +105,9 @@ export class StoredTopology {
     })
     const deps = { cluster, waiter, exists: (topic: string) => this.#exists(topic) }
     await checkFunctions(deps, app, positions)
+    this.inherited = await inheritedPartitioners(cluster, app, this, hasRun ? stored : {})
+    if (hasRun || checkpoints.hasProgress) this.#noteLostInput(stored, next)
+    this.#noteFirstCounts(positions)
     const starts = await this.#startsOf(stored, positions)
     this.topology = {
       ...next,
@@ -120,23 +137,68 @@ export class StoredTopology {
     const positions = await committedPositions(cluster, app)
     const inputs = inputsOf(app).filter((topic) => !this.#isOwn(topic))
     checkpoints.checkPresent(positions, inputs)
-    // Without checkpoints, nothing tells in which direction a tool has moved the offsets.
-    const isTrusted = ({ topic, hasMetadata }: GroupPosition) => {
-      return !this.#isOwn(topic) && (hasMetadata || (hasCheckpoints && CHECKPOINTS in stored))
+    const isChecked = hasCheckpoints && CHECKPOINTS in stored
+    const isTrusted = (all: readonly GroupPosition[]) => {
+      const outer = all.filter(({ topic }) => !this.#isOwn(topic))
+      return isChecked ? outer.length > 0 : this.#areUnmoved(outer, stored)
     }
-    if (positions.some(isTrusted) || !checkpoints.isEmpty) return positions
+    if (isTrusted(positions) || !checkpoints.isEmpty) return positions
     for (const { store } of app.parts.flatMap(({ stores }) => stores)) {
       if (store!.isCopy || !(await this.#hasEntries(store!.changelog))) continue
       // Another instance may have started meanwhile.
       const later = await committedPositions(cluster, app)
-      if (later.some(isTrusted)) return later
-      throw conflict(
+      if (isTrusted(later)) return later
+      throw new StateError(
         `${app.name} has state in ${store!.changelog}, but its offsets are missing or were ` +
           'moved, so it may count records twice. If you know where it stopped, set the offsets ' +
-          `with \`npx odradek group reset\`. ${reprocessAdvice(app.name)}`,
+          `with \`npx odradek group reset\``,
       )
     }
     return positions
+  }
+
+  /** Without checkpoints, nothing tells in which direction a tool has moved an offset. */
+  #areUnmoved(positions: readonly GroupPosition[], stored: Topology): boolean {
+    const current = Object.values(stored).filter(({ isRemoved }) => !isRemoved)
+    const needed = current.flatMap(({ keys, sources }) => sources ?? keys.split(', '))
+    const isMissing = (topic: string) => !positions.some((one) => one.topic === topic)
+    if (needed.some((topic) => this.#isStream(topic) && isMissing(topic))) return false
+    const read = positions.filter(({ topic }) => inputsOf(this.#app).includes(topic))
+    // Without transactions, an instance commits no metadata for a partition that has no records.
+    return positions.some(({ hasTransactionalId }) => hasTransactionalId)
+      ? read.every(({ hasMetadata }) => hasMetadata)
+      : positions.some(({ hasMetadata }) => hasMetadata)
+  }
+
+  /** Whether the program reads a topic of another program, and not only as a table. */
+  #isStream(topic: string): boolean {
+    return sourcesOf(this.#app, topic).some(({ source, store }) => !source!.isOwn && !store)
+  }
+
+  /** Notes the topics that have fed the state, but were replaced or no longer feed it. */
+  #noteLostInput(stored: Topology, next: Topology): void {
+    const isSame = (topic: string) => this.noteOf(idKeyOf(topic)) === this.#cluster.known(topic)?.id
+    for (const [name, { sources = [], isRemoved }] of Object.entries(next)) {
+      if (isRemoved) continue
+      for (const topic of stored[name]?.sources ?? []) {
+        // In a restored or mirrored cluster, all topics have new IDs.
+        const isReplaced = this.#isStream(topic) && isSame(this.#topic) && !isSame(topic)
+        if (isReplaced || !sources.includes(topic)) this.#notes.set(lostKeyOf(topic), '')
+      }
+    }
+  }
+
+  #noteFirstCounts(positions: readonly Position[]): void {
+    for (const topic of inputsOf(this.#app).filter((one) => this.#isStream(one))) {
+      const hasStarted = positions.some((position) => position.topic === topic)
+      if (hasStarted && this.noteOf(firstCountKeyOf(topic)) !== undefined) continue
+      this.#notes.set(firstCountKeyOf(topic), String(this.#cluster.known(topic)!.partitions.length))
+    }
+  }
+
+  /** Whether a partition was added after the application had first read its topic. */
+  wasAdded({ topic, partition }: TopicPartition): boolean {
+    return partition >= Number(this.noteOf(firstCountKeyOf(topic)) ?? Infinity)
   }
 
   /** Throws UserError if a topic that the last release used has been deleted or replaced. */

@@ -99,9 +99,9 @@ async function checkKeyCodec(
   const difference = check?.differenceFrom(noted)
   if (difference === undefined) return check
   const name = operatorOf(store)
-  const advice = store.isCopy ? 'give the table a new name' : 'start the program under a new name'
-  const text = `${name} has state for keys whose codec now ${difference}; revert that, or ${advice}`
-  rejectDoubts(app, [{ name, text }])
+  const advice = store.isCopy ? ', or give the table a new name' : ''
+  const text = `${name} has state for keys whose codec now ${difference}; revert that${advice}`
+  rejectDoubts(app, [{ name, text, needsInput: !store.isCopy }])
   return check
 }
 
@@ -152,8 +152,8 @@ export function rejectDuplicate(
     ? `table ${name} has stored key ${key} in partition ${partition} in another encoding, ` +
       'which no lookup or update finds; give the table a new name, so that it is read again'
     : `${name} has separate state or timers for key ${key} and an equal key in partition ` +
-      `${partition}, and possibly for others; start the program under a new name`
-  rejectDoubts(app, [{ name, text }])
+      `${partition}, and possibly for others`
+  rejectDoubts(app, [{ name, text, needsInput: !store.isCopy }])
 }
 
 /** A task's stores are loaded with its first topic, and a table's store with its source topic. */

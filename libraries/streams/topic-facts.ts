@@ -26,6 +26,7 @@ export class ClusterTopics implements TopicFacts {
   #rowBytes = Infinity
   readonly #cluster: Cluster
   readonly #app: Definition
+  readonly #topology: StoredTopology
   /** The size limit of each topic that has been written to, or undefined while it is unknown. */
   readonly #maxBytes = new Map<string, number | undefined>()
   /** The topics of tables that lose no rows to retention. */
@@ -38,6 +39,7 @@ export class ClusterTopics implements TopicFacts {
   constructor(cluster: Cluster, app: Definition, topology: StoredTopology) {
     this.#cluster = cluster
     this.#app = app
+    this.#topology = topology
     for (const part of app.parts) {
       if (part.sources.every(({ source }) => source!.isOwn)) continue
       const choice = new PartitionerChoice(cluster, part, topology)
@@ -71,7 +73,7 @@ export class ClusterTopics implements TopicFacts {
   }
 
   partitionerOf(topic: string): PartitionerName {
-    return this.#choices.get(topic)?.name ?? 'java'
+    return this.#choices.get(topic)?.name ?? this.#topology.inherited.get(topic) ?? 'java'
   }
 
   hasUnknownPlacement(topic: string): boolean {

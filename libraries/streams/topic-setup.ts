@@ -1,13 +1,15 @@
 /** Validates an application's topics and creates its internal topics. */
 
+import { StateError } from './state-error.ts'
 import { topicExists } from '../client/admin/setup.ts'
-import { CHECKPOINTS_SUFFIX, conflict, growthAdvice } from '../client/admin/stream-apps.ts'
 import { hasHiddenSettings } from '../client/admin/topic-setting.ts'
+import { conflict, KEY_BY_ADVICE } from '../client/admin/stream-apps.ts'
+import { CHECKPOINTS_SUFFIX } from '../client/admin/stream-topics.ts'
 import type { Cluster, TopicOptions } from '../client/cluster.ts'
 import { deadlinesOf } from './erasure.ts'
 import { isUnknownTopic, missingTopic } from './error-messages.ts'
 import { type Definition, hasState } from './graph/definition.ts'
-import { ownTopics, rowTopicsOf } from './graph/topics.ts'
+import { internalTopicsOf, ownTopics, rowTopicsOf } from './graph/topics.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
 import type { Store } from './stores/store.ts'
 
@@ -39,6 +41,15 @@ export async function prepareTopics(
     const dead = calls?.deadLetter ?? (source?.handler === undefined ? source?.dead : undefined)
     if (dead !== undefined) await prepareDead(cluster, dead, calls?.name ?? app.name)
   }
+  // A new repartition topic takes the partition count of the state that it feeds.
+  for (const { sources, stores } of app.parts) {
+    if (sources.some(({ source }) => counts.has(source!.topic.name))) continue
+    for (const { changelog } of stores.map(({ store }) => store!)) {
+      if (!(await topicExists(cluster, changelog))) continue
+      counts.set(sources[0]!.source!.topic.name, await partitionsOfMade(cluster, changelog))
+      break
+    }
+  }
   const rowTopics = rowTopicsOf(app)
   const deadlines = await deadlinesOf(cluster, app)
   for (const own of ownTopics(app, (one) => counts.get(one), backupOf)) {
@@ -51,7 +62,11 @@ export async function prepareTopics(
     const count = await partitionsOfMade(cluster, name)
     if (count === partitions) continue
     const mismatch = mismatchOf(app, name, count, partitions)
-    throw conflict(`${mismatch}, so its keys no longer match. ${growthAdvice(app.name)}`)
+    const part = app.parts.find((one) => internalTopicsOf({ ...app, parts: [one] }).includes(name))!
+    const problem = `${mismatch}, so its keys no longer match`
+    throw part.stores.some(({ store }) => store!.isCopy)
+      ? new StateError(`${problem}. A table needs a new topic, and a new application name`)
+      : conflict(`${problem}. ${KEY_BY_ADVICE}`)
   }
   if (!hasState(app)) return
   const name = app.name + CHECKPOINTS_SUFFIX

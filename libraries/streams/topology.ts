@@ -5,8 +5,8 @@
 
 import type { UserError } from '../../base/errors.ts'
 import { commandOf } from '../../base/shell-command.ts'
-import { conflict, reprocessAdvice } from '../client/admin/stream-apps.ts'
 import { isExact } from '../client/topics/own-key.ts'
+import { conflict } from '../client/admin/stream-apps.ts'
 import { type Doubt, operatorOf, rejectDoubts } from './doubts.ts'
 import { ROW_CHANGES } from './flow/tables/table.ts'
 import { Dataflow, reachable } from './graph/dataflow.ts'
@@ -207,7 +207,7 @@ function compared(
   if (node.store === undefined || node.pending !== undefined) return []
   const operator = operatorOf(node.store)
   const doubt = (problem: string) => [
-    { name: operator, text: `${operator} ${problem}. ${reprocessAdvice(app)}` },
+    { name: operator, text: `${operator} ${problem}`, needsInput: true },
   ]
   if (own.hasExactKeys && before.hasExactKeys === false)
     return doubt('has state whose keys another codec has encoded')
@@ -234,7 +234,7 @@ function missedRecords(app: string, flow: Dataflow, added: Node, comparison: Com
   const name = operatorOf(store)
   const read = `${topics.join(' and ')} that ${app} has already read`
   const text = `${name} is new, and would lack the records of ${read}`
-  return [{ name, text: `${text}. ${reprocessAdvice(app)}` }]
+  return [{ name, text, needsInput: true }]
 }
 
 /** An aggregation of changes is right only if it has received all of them. */

@@ -7,20 +7,16 @@ import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { topicExists } from '../../../libraries/client/admin/setup.ts'
 import {
   CHECKPOINTS_SUFFIX,
+  isTable,
+  readDescription,
   TOPOLOGY_SUFFIX as TOPOLOGY,
-} from '../../../libraries/client/admin/stream-apps.ts'
+} from '../../../libraries/client/admin/stream-topics.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { printStatus } from '../../output.ts'
 
 /** Internal topics are named as in Kafka Streams, such as `APP-NAME-changelog`. */
 const INTERNAL = /-(changelog|repartition|subscription-(registration|response)-topic)$/
-
-/** The operators that an application has or has had, by name (libraries/streams/topology.ts). */
-type Topology = Record<string, { form: string; keys: string; isRemoved?: true }>
-
-/** Whether an operator is a table that is read from the topic in its `keys`. */
-export const isTable = (form: string): boolean => form.startsWith('a copy of ')
 
 /**
  * Returns the visible topics that are named like internal ones. `app` is only a guess, the longest
@@ -52,7 +48,7 @@ export async function topicsOf(cluster: Cluster, app: string, groups: readonly s
   const topic = topics.find(({ name }) => name === app + TOPOLOGY)
   if (topic === undefined) return topics
   const stored = topic.isOnline
-    ? await readTopology(cluster, topic.name).catch(() => {})
+    ? await readDescription(remoteRequests(cluster), app).catch(() => {})
     : undefined
   if (!stored) printStatus(`warning: cannot read ${topic.name}, so topics are matched by name`)
   if (stored?.topology === undefined) return topics
@@ -68,7 +64,8 @@ export async function topicsOf(cluster: Cluster, app: string, groups: readonly s
 export async function provenTopics(cluster: Cluster, app: string, groups: readonly string[]) {
   const visible = await likelyTopics(cluster, [app, ...groups])
   const last = visible.flatMap(({ name }) => (name === app + TOPOLOGY ? name : []))
-  const { topology, ids } = last.length > 0 ? await readTopology(cluster, app + TOPOLOGY) : {}
+  const { topology, ids } =
+    last.length > 0 ? await readDescription(remoteRequests(cluster), app) : {}
   const offsets = await groupOffsets(remoteRequests(cluster), { name: app, isShare: false })
   const inputs = offsets.map(({ topic }) => topic)
   // Another application may have taken the name of a topic that is no longer in use. The topics in
@@ -114,7 +111,7 @@ export async function provenTopics(cluster: Cluster, app: string, groups: readon
   return proven
 }
 
-export async function hasRecords(cluster: Cluster, topics: readonly string[]): Promise<boolean> {
+async function hasRecords(cluster: Cluster, topics: readonly string[]): Promise<boolean> {
   const fetcher = new Fetcher(cluster, { startAt: 'earliest' })
   for (const topic of topics) {
     for (const partition of (await cluster.topic(topic)).partitions.keys()) {
@@ -123,29 +120,4 @@ export async function hasRecords(cluster: Cluster, topics: readonly string[]): P
     }
   }
   return false
-}
-
-/**
- * Merges the stored versions, so that the stores of earlier releases are included. `ids` has the
- * noted IDs of the application's input and internal topics, which outlast its offsets. `written`
- * has the input topics that it also writes.
- */
-export async function readTopology(cluster: Cluster, topic: string) {
-  const fetcher = new Fetcher(cluster, { startAt: 'earliest' })
-  const endOffset = await fetcher.offset(topic, 0, 'latest')
-  await fetcher.assign([{ topic, partition: 0 }])
-  let topology: Topology | undefined
-  const ids = new Map<string, string>()
-  const written = new Set<string>()
-  while (fetcher.positions()[0]!.offset < endOffset) {
-    for (const { key, value } of await fetcher.poll()) {
-      if (String(key) === 'topology') {
-        for (const operator of Object.values(topology ?? {})) operator.isRemoved = true
-        topology = { ...topology, ...JSON.parse(String(value)) }
-      }
-      if (String(key).startsWith('id ')) ids.set(String(key).slice('id '.length), String(value))
-      if (String(key).startsWith('writes ')) written.add(String(key).slice('writes '.length))
-    }
-  }
-  return { topology, ids, written }
 }

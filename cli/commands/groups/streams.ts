@@ -6,7 +6,9 @@ import { GROUP_ID_NOT_FOUND } from '../../../base/wire/errors.ts'
 import { deleteGroup, describeGroup, groupsOfNode } from '../../../libraries/client/admin/groups.ts'
 import { groupLag } from '../../../libraries/client/admin/lag.ts'
 import { applyWholeReset } from '../../../libraries/client/admin/offsets.ts'
-import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import { once, remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import { rebuildAdvice, verdictOrUnknown } from '../../../libraries/client/admin/stream-rebuild.ts'
+import { TOPOLOGY_SUFFIX } from '../../../libraries/client/admin/stream-topics.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { hasCode } from '../../../libraries/client/errors.ts'
 import { fromEachNode } from '../../client/each-node.ts'
@@ -69,7 +71,7 @@ export function addStreamsCommands(program: Command): void {
   withSharedOptions(
     streams
       .command('resume <app>')
-      .description('Restore the expired, deleted or rewound offsets of a stopped application'),
+      .description('Restore the expired, deleted or moved offsets of a stopped application'),
   ).action((app: string, options: SharedOptions) =>
     withCluster(options, (cluster) => resume(cluster, app)),
   )
@@ -104,8 +106,10 @@ async function describe(cluster: Cluster, app: string, format: Format): Promise<
   const own = await topicsOf(cluster, app, await allGroups(cluster))
   const topics = own.map(({ name, partitions }) => ({ name, partitions }))
   const reads = await lagOf(cluster, app)
+  const isStored = own.some(({ name, isOnline }) => isOnline && name === app + TOPOLOGY_SUFFIX)
+  const input = isStored ? await verdictOrUnknown(once(remoteRequests(cluster)), app) : undefined
   if (format === 'json' || format === 'ndjson') {
-    print(JSON.stringify({ app, state, processes, topics, reads }, null, 2))
+    print(JSON.stringify({ app, state, processes, topics, reads, input }, null, 2))
     return
   }
   printStatus(`application ${app}  state ${state}  processes ${processes.length}`)
@@ -127,6 +131,8 @@ async function describe(cluster: Cluster, app: string, format: Format): Promise<
     ],
     format,
   )
+  if (input?.is === 'complete') printStatus(`The input can rebuild the state of ${app}`)
+  else if (input !== undefined) printStatus(rebuildAdvice(app, input))
 }
 
 async function lag(cluster: Cluster, app: string, format: Format): Promise<void> {

@@ -5,31 +5,30 @@
  */
 import { UserError } from '../../../base/errors.ts'
 import { commandOf } from '../../../base/shell-command.ts'
-import { GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND } from '../../../base/wire/errors.ts'
-import { metadata } from '../../../base/wire/messages/03-metadata.ts'
-import { offsetFetch } from '../../../base/wire/messages/09-offset-fetch.ts'
-import { committedRequest, committedTopicsOf } from '../coordinator.ts'
+import {
+  GROUP_AUTHORIZATION_FAILED,
+  GROUP_ID_NOT_FOUND,
+  TOPIC_AUTHORIZATION_FAILED,
+} from '../../../base/wire/errors.ts'
 import { hasCode } from '../errors.ts'
 import { jsonIn } from '../group/numeric-json.ts'
-import { type AdminRequests, ask } from './requests.ts'
+import type { AdminRequests } from './requests.ts'
+import { committedTopics, rebuildAdvice, verdictOrUnknown } from './stream-rebuild.ts'
+import {
+  CHECKPOINTS_SUFFIX,
+  hasCheckpoints,
+  isRepartitionTopic,
+  isTable,
+  readCheckpoints,
+  readDescription,
+  TOPOLOGY_SUFFIX,
+  topicIds,
+} from './stream-topics.ts'
 
-export const TOPOLOGY_SUFFIX = '-__topology-changelog'
-export const CHECKPOINTS_SUFFIX = '-__offsets-changelog'
-const REPARTITION = /-(repartition|subscription-(registration|response)-topic)$/
 /** The metadata of an offset that has passed `checkedMoves`. */
 export const CHOSEN = 'chosen'
 /** Replaces `CHOSEN` if the offset was past the end of its partition, and has moved to that end. */
 export const TRUNCATED = 'truncated'
-
-/** The value of a record in an application's checkpoint topic. Its key is `TOPIC/PARTITION`. */
-export interface Checkpoint {
-  readonly offset: number
-  readonly metadata: string
-  /** The ID of the input topic. */
-  readonly inputId: string
-  /** The ID of the checkpoint topic, which differs in a restored or mirrored cluster. */
-  readonly ownId: string
-}
 
 interface Move {
   readonly topic: string
@@ -42,39 +41,42 @@ interface Move {
 
 export const conflict = (text: string): UserError => new UserError(text, 1, { code: 'conflict' })
 
-export function isRepartitionTopic(app: string, topic: string): boolean {
-  return topic.startsWith(`${app}-`) && REPARTITION.test(topic)
-}
-
-export function reprocessAdvice(app: string): string {
-  return (
-    'To process the input again, start the program under a new name, or run: ' +
-    commandOf('npx odradek streams reset', [app])
-  )
-}
-
-export function growthAdvice(app: string): string {
-  return (
-    `Start the program under a new name, as in app('${app}-2', ...), and put ` +
-    ".keyBy('by-key', (_, key) => key, KEY_CODEC) before its first operator with state, so that " +
-    'the records of a key meet whichever partitions they are in'
-  )
-}
-
-function topicNames(requests: AdminRequests, names: readonly string[] | null): Promise<string[]> {
-  const body = { topics: names?.map((name) => ({ name })) ?? null, allowAutoTopicCreation: false }
-  return ask(requests, { to: 'any', api: metadata, body }, ({ topics }) => {
-    return [...topics].flatMap(({ name, partitions }) => (partitions.length > 0 ? name! : []))
-  })
-}
+/** The way to more partitions for a stream. It keeps the state, so it needs no earlier input. */
+export const KEY_BY_ADVICE =
+  "To keep the state, stop all its processes, put .keyBy('by-key', (_, key) => key, KEY_CODEC) " +
+  'directly after t.stream(...), and start it with the option accept that it then asks for'
 
 /** Whether a group is that of a stream application with state. */
 async function hasStreamState(requests: AdminRequests, group: string): Promise<boolean> {
-  const topology = group + TOPOLOGY_SUFFIX
-  if ((await topicNames(requests, [topology])).length === 0) return false
-  return (await topicNames(requests, null)).some((name) => {
-    return name !== topology && name.startsWith(`${group}-`) && name.endsWith('-changelog')
+  const own = await topicIds(requests, [group + TOPOLOGY_SUFFIX, group + CHECKPOINTS_SUFFIX])
+  if (own.has(group + CHECKPOINTS_SUFFIX)) return true
+  if (own.size === 0) return false
+  const names = [...(await topicIds(requests, null)).keys()]
+  const longer = appsIn(names).filter((app) => app.startsWith(`${group}-`))
+  return names.some((name) => {
+    if (own.has(name) || longer.some((app) => name.startsWith(`${app}-`))) return false
+    return name.startsWith(`${group}-`) && name.endsWith('-changelog')
   })
+}
+
+function appsIn(topics: readonly string[]): string[] {
+  const own = topics.filter((name) => name.endsWith(TOPOLOGY_SUFFIX))
+  return own.map((name) => name.slice(0, -TOPOLOGY_SUFFIX.length))
+}
+
+/** Returns the checkpoints whose offsets are those of today's topics. */
+export async function currentCheckpoints(requests: AdminRequests, app: string) {
+  const topic = app + CHECKPOINTS_SUFFIX
+  const ownId = (await topicIds(requests, [topic])).get(topic)
+  if (ownId === undefined || !hasCheckpoints(await readDescription(requests, app))) return undefined
+  const all = [...(await readCheckpoints(requests, app))].map(([key, checkpoint]) => {
+    const [input, partition] = key.split('/') as [string, string]
+    const isCopy = checkpoint.ownId !== ownId
+    return { ...checkpoint, topic: input, partition: Number(partition), isCopy }
+  })
+  const ids = await topicIds(requests, [...new Set(all.map((one) => one.topic))])
+  // The offsets of a topic that has been replaced say nothing about the new one.
+  return all.filter((one) => (one.isCopy ? ids.has(one.topic) : one.inputId === ids.get(one.topic)))
 }
 
 /**
@@ -87,7 +89,10 @@ export async function checkedMoves<M extends Move>(
   moves: M[],
 ): Promise<M[]> {
   if (!(await hasStreamState(requests, group))) return moves
-  return moves.map((move) => {
+  const isRewind = moves.some(({ current, next }) => next < (current ?? 0))
+  const checkpoints = isRewind ? await currentCheckpoints(requests, group).catch(unlessDenied) : []
+  const checked: M[] = []
+  for (const move of moves) {
     const { topic, partition, current, next, start, end } = move
     if (isRepartitionTopic(group, topic) && current !== null && next > Math.max(current, start)) {
       throw conflict(
@@ -95,42 +100,74 @@ export async function checkedMoves<M extends Move>(
           'its records; name the input topics whose records you want to skip',
       )
     }
-    if (next >= (current ?? 0)) return { ...move, metadata: CHOSEN }
-    if (next === end) return { ...move, metadata: TRUNCATED }
-    throw conflict(
-      `${group} is a stream application whose state includes ${topic}-${partition} up to offset ` +
-        `${current}, so it would count records twice. ${reprocessAdvice(group)}`,
-    )
-  })
+    // An earlier skip has moved the offset, but not the state.
+    const checkpoint = checkpoints?.find((one) => {
+      return one.topic === topic && one.partition === partition && !one.isCopy
+    })
+    const included = Math.min(current ?? 0, checkpoint?.offset ?? Infinity)
+    if (next < included && next !== end) {
+      const advice = rebuildAdvice(group, await verdictOrUnknown(requests, group))
+      throw conflict(
+        `${group} is a stream application whose state includes ${topic}-${partition} up to ` +
+          `offset ${included}, so it would count records twice. ${advice}`,
+      )
+    }
+    checked.push({ ...move, metadata: next < included ? TRUNCATED : CHOSEN })
+  }
+  return checked
 }
 
 /** Throws UserError if the state of an application depends on the partition count of a topic. */
 export async function checkCanGrow(requests: AdminRequests, topic: string): Promise<void> {
-  for (const name of await topicNames(requests, null)) {
-    if (!name.endsWith(CHECKPOINTS_SUFFIX)) continue
-    const app = name.slice(0, -CHECKPOINTS_SUFFIX.length)
-    if (!(await isPinned(requests, app, topic))) continue
-    const remove = commandOf('npx odradek streams delete', [app])
-    const forget = commandOf('npx odradek group delete', [app], ['--topic', topic])
+  for (const app of appsIn([...(await topicIds(requests, null)).keys()])) {
+    const use = await pinningUse(requests, app, topic).catch(unlessDenied)
+    if (use === undefined) continue
     throw conflict(
       `the stream application ${app} keeps its state by the partitions of ${topic}, and would ` +
-        `stop if their number changed. ${growthAdvice(app)}. Then run \`${remove}\`, and add the ` +
-        `partitions. If ${app} no longer reads the topic, run \`${forget}\``,
+        `stop if their number changed. ${await growthAdvice(requests, app, topic, use)}`,
     )
   }
 }
 
-/** Reads the notes at the end of an offset's metadata (libraries/streams/offset-metadata.ts). */
-async function isPinned(requests: AdminRequests, app: string, topic: string): Promise<boolean> {
-  const request = { to: { group: app }, api: offsetFetch, ...committedRequest(app, null, false) }
-  try {
-    const topics = await ask(requests, request, (response) => committedTopicsOf(response, app))
-    return (topics.find(({ name }) => name === topic)?.partitions ?? []).some(({ metadata }) => {
-      const notes = jsonIn(metadata?.split(' ').at(-1)) as { isPinned?: true } | undefined
-      return notes?.isPinned === true
-    })
-  } catch (error) {
-    if (hasCode(error, [GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND])) return false
-    throw error
+async function growthAdvice(requests: AdminRequests, app: string, topic: string, use: Use) {
+  if (use === 'stream') return `${KEY_BY_ADVICE}. Then add the partitions`
+  if (use === 'unknown') {
+    const forget = commandOf('npx odradek group delete', [app], ['--topic', topic])
+    return `If it reads a stream there, add a keyBy first. If it reads nothing, run \`${forget}\``
   }
+  const verdict = await verdictOrUnknown(requests, app)
+  const advice = verdict.is === 'complete' ? '' : `. ${rebuildAdvice(app, verdict)}`
+  if (verdict.is === 'incomplete') return `A table's topic cannot gain partitions${advice}`
+  return `Write the rows of the table to a new topic, and read that under a new name${advice}`
+}
+
+type Use = 'stream' | 'table' | 'unknown'
+
+/** Returns how an application reads a topic whose partition count its state depends on. */
+async function pinningUse(
+  requests: AdminRequests,
+  app: string,
+  topic: string,
+): Promise<Use | undefined> {
+  const offsets = (await committedTopics(requests, app)).find(({ name }) => name === topic)
+  if (offsets === undefined) return undefined
+  // The notes are at the end of an offset's metadata (libraries/streams/offset-metadata.ts).
+  const isNoted = offsets.partitions.some(({ metadata }) => {
+    return (jsonIn(metadata?.split(' ').at(-1)) as { isPinned?: true } | undefined)?.isPinned
+  })
+  const description = await readDescription(requests, app).catch(unlessDenied)
+  if (description === undefined) return isNoted ? 'unknown' : undefined
+  const current = Object.entries(description.topology ?? {}).filter(([name, { isRemoved }]) => {
+    return !isRemoved && name !== `${topic} start`
+  })
+  const keyed = current.filter(([, { keys }]) => keys.split(', ').includes(topic))
+  if (keyed.some(([, { form }]) => isTable(form))) return 'table'
+  if (keyed.length > 0) return 'stream'
+  return isNoted ? 'unknown' : undefined
+}
+
+function unlessDenied(error: unknown): undefined {
+  const codes = [GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED]
+  if (hasCode(error, codes)) return undefined
+  throw error
 }

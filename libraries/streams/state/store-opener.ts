@@ -5,11 +5,11 @@
  * fails, the store is rebuilt from the changelog.
  */
 
+import { StateError } from '../state-error.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { CorruptionError, messageOf, StorageError } from '../../../base/errors.ts'
 import type { Kv, KvStores } from '../../../base/kv.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
-import { conflict } from '../../client/admin/stream-apps.ts'
 import type { Log, LogFields } from '../../client/observe/log.ts'
 import type { Changelog } from './changelog.ts'
 import { type CommittedStore, type StoreSource, UNCOMMITTED } from './committed-store.ts'
@@ -220,10 +220,10 @@ export class StoreOpener {
     // Without topic IDs, a changelog that was deleted and written again looks the same.
     if (id.includes(`/${ZERO_UUID}`)) return 'cannot be verified, as the brokers have no topic IDs'
     if (offset > end && isWhole) {
-      throw conflict(
+      throw new StateError(
         `${changelog.name} has lost records, because the local state ${name} is ahead of it. ` +
-          'Start the program under a new name. If the whole cluster was reverted, so that its ' +
-          `offsets match its changelogs, delete the local state in ${this.#deps.places.root}`,
+          'If the whole cluster was reverted, so that its offsets match its changelogs, delete ' +
+          `the local state in ${this.#deps.places.root}`,
       )
     }
     if (offset > end) return 'is ahead of the committed offset'
