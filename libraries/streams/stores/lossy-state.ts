@@ -6,11 +6,14 @@ import { type Change, decoded } from './store-cache.ts'
 const LOST_TYPES = new Set(['Date', 'Map', 'Set'])
 
 /** Describes a part of a changed entry that its JSON codec does not preserve, if there is one. */
-export function lostPartOf(store: Store, change: Change | undefined): string | undefined {
-  if (!change?.kept || !store.value.name.endsWith('json')) return undefined
-  const part = unusualPartOf(change.value)
-  // A schema can restore such a value, for example by coercing a string to a date.
-  return part && unusualPartOf(decoded(store, change.kept.value)) !== part ? part : undefined
+export function lostPartOf(store: Store, changes: readonly Change[]): string | undefined {
+  if (!store.value.name.endsWith('json')) return undefined
+  for (const { kept, value } of changes) {
+    const part = kept === null ? undefined : unusualPartOf(value)
+    // A schema can restore such a value, for example by coercing a string to a date.
+    if (part !== undefined && unusualPartOf(decoded(store, kept!.value)) !== part) return part
+  }
+  return undefined
 }
 
 function unusualPartOf(value: unknown): string | undefined {

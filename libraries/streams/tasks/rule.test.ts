@@ -453,6 +453,19 @@ describe('state that JSON does not preserve', () => {
     })
   }
 
+  for (const odd of [0, 25, 49]) {
+    it(`stops the application for entry ${odd} of 50 in one commit`, async () => {
+      const d = driver(
+        app('shop', (t) => t.stream(out).filter(() => false)),
+        { partitions: 1 },
+      )
+      for (let at = 0; at < 50; at++) await d.send(orders, `k${at}`, at)
+      const add = (_: object, at: number) => (at === odd ? { at: new Date(0) } : {})
+      const dated = app('shop', (t) => t.stream(orders).aggregate('n', { init: () => ({}), add }))
+      await assert.rejects(d.upgrade(dated), /contains a Date/)
+    })
+  }
+
   it('does not include optional properties, null or NaN', async () => {
     assert.deepEqual(await eventsOf({ a: undefined, b: [null, Number.NaN] }), [])
   })

@@ -501,7 +501,7 @@ export class Task implements StepsOwner, Worker {
       for (const sample of this.#samples.get(node)?.samples ?? []) sample.update(changes)
       const { check } = this.#codecChecks.get(node) ?? {}
       if (check !== undefined) changes.every(({ storeKey }) => check.add(storeKey))
-      const lostPart = lostPartOf(store, changes[0])
+      const lostPart = lostPartOf(store, changes)
       if (lostPart !== undefined) {
         const text =
           `the state of ${store.name} contains ${lostPart}, which JSON does not preserve. Use ` +
