@@ -1,5 +1,8 @@
 /** Tests that a wrong timestamp affects only its own record. */
+
 import assert from 'node:assert/strict'
+import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds } from '../../../base/testing/test-run.ts'
 import { app, type Builder, json, session, string, topic, tumbling } from '../app.ts'
 import { type Driver, driver } from '../testing/driver.ts'
 
@@ -68,6 +71,19 @@ describe('a record that is ahead of its partition', () => {
   ] as const) {
     it(`is ignored by the clock in a run of ${count} at offset ${at} of a backlog`, async () => {
       const rows = every(300, SECOND).toSpliced(at, 0, ...every(count, 1, NOW_MS + HOUR))
+      const d = await backlog(counting(), [...rows, LAST])
+      assert.equal(sumOf(d), 300 + count)
+      assert.deepEqual(d.log, [])
+    })
+  }
+
+  for (const seed of seeds(8, 1)) {
+    it(`is ignored by the clock if a fast host wrote alone (seed ${seed})`, async () => {
+      const random = new SimRandom(`fast ${seed}`)
+      const [at, count] = [random.pick([0, 20, 200]), random.pick([33, 40, 500, 5000])]
+      const aheadMs = random.between(2 * MINUTE, 50 * MINUTE)
+      const fast = every(count, random.between(1, 10), NOW_MS + at * SECOND + aheadMs)
+      const rows = every(300, SECOND).toSpliced(at, 0, ...fast)
       const d = await backlog(counting(), [...rows, LAST])
       assert.equal(sumOf(d), 300 + count)
       assert.deepEqual(d.log, [])
