@@ -34,6 +34,46 @@ describe('a global table', () => {
   }
 })
 
+describe('a table whose tombstones were compacted while it was stopped', () => {
+  const shop = () =>
+    app('shop', (t) => {
+      const items = t.table('items', numbers('items')).groupBy('all', () => 'all', string)
+      const worth = items.aggregate('worth', {
+        init: () => 0,
+        add: (sum, n) => sum + n,
+        subtract: (sum, n) => sum - n,
+      })
+      worth.updates({ every: 'record' }).to(numbers('out'))
+    })
+
+  it('retracts the deleted rows, and keeps the others', () =>
+    Site.play('tombstones', async (site) => {
+      const eager = { [LAG]: '1000', 'segment.ms': '500', 'delete.retention.ms': '5000' }
+      await site.create('items', 1, { ...COMPACT, ...eager })
+      await site.create('out', 1)
+      const rows = { erased: 40, kept: 100, changed: 1, later: 1000 }
+      await site.write(
+        'items',
+        Object.entries(rows).map(([key, value]) => ({ key, value })),
+      )
+      await site.start('a', shop)
+      await site.runFor(2000)
+      await site.stop('a')
+      await site.write('items', [{ key: 'erased', value: null }])
+      for (let left = 6; left > 0; left--) {
+        await site.runFor(20_000)
+        await site.write('items', [{ key: 'changed', value: 2 }])
+      }
+      assert.ok((await site.read('items', 1)).every(([key]) => key !== 'erased'))
+      await site.write('items', [{ key: 'later', value: null }])
+      await site.start('b', shop)
+      await site.runFor(2000)
+      // The row whose tombstone remains is deleted only in its turn.
+      const sums = (await site.read('out', 1)).map(([, sum]) => sum)
+      assert.deepEqual(sums.slice(-2), [1102, 102])
+    }))
+})
+
 describe('the deadline for erased keys', () => {
   const shop = () =>
     app('shop', (t) => {

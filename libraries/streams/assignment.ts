@@ -19,7 +19,7 @@ import { Membership } from './membership.ts'
 import { migrate } from './migrations/migrate.ts'
 import { checkRounded } from './migrations/rounded-state.ts'
 import { progressIn } from './offset-metadata.ts'
-import { keyOf, type Output, type TopicPartition } from './partition.ts'
+import { keyOf, type Output, type Position, type TopicPartition } from './partition.ts'
 import { committersOf } from './predecessors.ts'
 import type { RunContext } from './run-context.ts'
 import { type Changelog, isEmpty, TopicChangelog } from './state/changelog.ts'
@@ -156,6 +156,7 @@ export class Assignment implements Holder, CommitListener {
       topologyKeys: () => topology.read(),
       onBuilt: (name) => topology.checkFollowed(name, position),
       isCompacted: (name) => facts.isCompacted(name),
+      mayLackTombstones: (source, at) => this.#mayLackTombstones(source, at),
       isEmpty: async (source, at) => isEmpty(await this.#changelog(source, at)),
     }
     const commit = async (outputs: readonly Output[]) => {
@@ -165,6 +166,16 @@ export class Assignment implements Holder, CommitListener {
     }
     const migrated = await migrate({ ...access, commit }, app, position)
     return checkRounded(access, app, migrated, await loadStores(access, app, migrated))
+  }
+
+  async #mayLackTombstones(source: StoreSource, position: Position): Promise<boolean> {
+    const { partition, offset, reachedMs = -1 } = position
+    if (!this.#run.topics.facts.isCompacted(source.changelog)) return false
+    const topic = await this.#changelog(source, partition)
+    if ((await topic.end()) <= offset) return false
+    const isOld = this.#run.cluster.clock.nowMs() - reachedMs > (await topic.copyAgeMsMax())
+    // A topic that once had retention lacks rows that were never deleted.
+    return isOld && (await topic.start()) === 0
   }
 
   onClaimed(place: TopicPartition): void {

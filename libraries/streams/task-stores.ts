@@ -35,6 +35,8 @@ export interface StoreAccess {
   backupOf(store: Store): string | undefined
   isCompacted(topic: string): boolean
   isEmpty(source: StoreSource, partition: number): Promise<boolean>
+  /** Whether compaction may have removed tombstones after a position, but no live row. */
+  mayLackTombstones?(source: StoreSource, position: Position): Promise<boolean>
   readonly rowBytesMax?: number
   readonly topology: Topology
   readonly log: Log
@@ -227,9 +229,13 @@ async function loadTable(access: StoreAccess, app: Definition, store: Store, pos
   const source = topicSourceOf(store, access.waiter)
   if (changelog === undefined) return { committed: await access.open(source, partition, offset) }
   const backup = { name: store.name, changelog }
-  if (offset === 0) return loadUnreadTable(access, source, backup, partition)
-  if (await hasCurrentChangelog(access, store, position))
+  // The changelog can have the rows of an earlier topic of this name, whose offsets are gone.
+  if (offset === 0) return loadWithStaleRows(access, source, backup, partition)
+  if (await hasCurrentChangelog(access, store, position)) {
+    if (await access.mayLackTombstones?.(source, position))
+      return loadWithStaleRows(access, allKeysSourceOf(source), backup, partition)
     return { committed: await access.open(backup, partition) }
+  }
   const rows = new Map<string, StoredValue | null>()
   const onGap = () => rejectLostRows(access, app, store, position)
   const copy = await access.open({ ...source, onGap }, partition, offset)
@@ -259,11 +265,17 @@ export async function hasCurrentChangelog(
   return !access.isCompacted(topic) && !(await access.isEmpty(backup, partition))
 }
 
-/**
- * Restores a table whose topic is read from offset 0. Its changelog can still have the rows of an
- * earlier topic of that name, because brokers delete only the committed offsets with a topic.
- */
-async function loadUnreadTable(
+/** Describes a store that has every key for which a topic has a record, even a tombstone. */
+function allKeysSourceOf(source: StoreSource): StoreSource {
+  const keys = lastKeysSourceOf(source)
+  const rewrite: StoreSource['rewrite'] = async (record) => {
+    return { ...(await keys.rewrite!(record)), value: Buffer.alloc(0) }
+  }
+  return { ...keys, name: `${source.name}+all`, rewrite }
+}
+
+/** Restores a table from its changelog, and finds the rows whose keys `source` lacks. */
+async function loadWithStaleRows(
   access: StoreAccess,
   source: StoreSource,
   backup: StoreSource,
