@@ -6,7 +6,6 @@
  * before the offsets with which they are compared, so a concurrent commit cannot seem a rewind.
  */
 
-import { StateError } from './state-error.ts'
 import { bytesOf } from '../../base/byte-text.ts'
 import { commandOf } from '../../base/shell-command.ts'
 import { ZERO_UUID } from '../../base/wire/schema.ts'
@@ -23,6 +22,7 @@ import { type Definition, hasState, sourcesOf } from './graph/definition.ts'
 import { metadataOf, progressIn, transactionalIdIn } from './offset-metadata.ts'
 import { keyOf, type Output, type Position, type TopicPartition } from './partition.ts'
 import { TopicChangelog } from './state/changelog.ts'
+import { StateError } from './state-error.ts'
 
 /** What a group has for a partition. */
 export type Found = TopicPartition & Pick<CommittedPosition, 'offset' | 'metadata'>

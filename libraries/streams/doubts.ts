@@ -1,7 +1,8 @@
 /** Rejects state that may not fit a release, unless the program has declared that it does. */
-import { StateError } from './state-error.ts'
+
 import { conflict } from '../client/admin/stream-apps.ts'
 import type { Definition } from './graph/definition.ts'
+import { StateError } from './state-error.ts'
 import type { Store } from './stores/store.ts'
 
 export interface Doubt {

@@ -1,6 +1,5 @@
 /** User-facing error messages for missing topics, denied access and unreachable brokers. */
 
-import { StateError } from './state-error.ts'
 import { messageOf, UserError } from '../../base/errors.ts'
 import { commandOf } from '../../base/shell-command.ts'
 import { MESSAGE_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
@@ -11,6 +10,7 @@ import type { Truncation } from '../client/fetcher.ts'
 import { explainConnection } from '../client/options/connection-errors.ts'
 import { isTransient } from '../client/retry.ts'
 import type { Definition } from './graph/definition.ts'
+import { StateError } from './state-error.ts'
 
 export function isUnknownTopic(error: unknown): error is KafkaError {
   return error instanceof KafkaError && error.code === UNKNOWN_TOPIC_OR_PARTITION

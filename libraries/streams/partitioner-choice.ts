@@ -26,6 +26,13 @@ const INFERRED: readonly PartitionerName[] = ['java', 'librdkafka']
 /** The partition of each sampled key. */
 type Sample = Map<string, number>
 
+/** The facts that are stored beside an application's topology. */
+export interface StoredNotes {
+  noteOf(key: string): string | undefined
+  note(key: string, value: string): Promise<void>
+  refresh(): Promise<void>
+}
+
 export class PartitionerChoice {
   /** Undefined while all keys fit both inferred partitioners. It does not change once it is set. */
   name: PartitionerName | undefined
@@ -34,12 +41,12 @@ export class PartitionerChoice {
   readonly hasRepartitionTopic: boolean
   readonly #cluster: Cluster
   readonly #part: Part
-  readonly #topology: StoredTopology
+  readonly #topology: StoredNotes
   /** The input topics that other programs write. */
   readonly #topics: readonly Source['topic'][]
   #isSampled = false
 
-  constructor(cluster: Cluster, part: Part, topology: StoredTopology) {
+  constructor(cluster: Cluster, part: Part, topology: StoredNotes) {
     this.#cluster = cluster
     this.#part = part
     this.#topology = topology
@@ -77,7 +84,7 @@ export class PartitionerChoice {
     // Repartitioned records may look for the first rows that their table has had.
     if (!fetched.every(isExternal)) await this.read()
     for (const batches of fetched.filter(isExternal)) {
-      for (const reader = new BatchReader(batches); this.name === undefined && reader.next();) {
+      for (const reader = new BatchReader(batches); this.name === undefined && reader.next(); ) {
         const { key, partition } = reader.record()
         const sample: Sample = new Map(key === null ? [] : [[textOf(key), partition]])
         if (this.#isAmbiguous(sample)) continue

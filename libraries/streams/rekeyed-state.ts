@@ -2,14 +2,14 @@
  * Keeps state in place when a release puts a `keyBy` before it, which lets its input gain
  * partitions. The new repartition topic must put each key where the producers of the input did.
  */
-import { StateError } from './state-error.ts'
+
 import { isRepartitionTopic } from '../client/admin/stream-topics.ts'
 import type { Cluster } from '../client/cluster.ts'
 import type { Definition } from './graph/definition.ts'
 import { type Part, topicsOf } from './graph/graph.ts'
 import { type PartitionerName, placedTopicsOf } from './graph/partitioners.ts'
-import { fits, partitionerKeyOf, sampleState } from './partitioner-choice.ts'
-import type { StoredTopology } from './stored-topology.ts'
+import { fits, partitionerKeyOf, type StoredNotes, sampleState } from './partitioner-choice.ts'
+import { StateError } from './state-error.ts'
 import type { Topology } from './topology.ts'
 
 const KNOWN: readonly PartitionerName[] = ['java', 'librdkafka', 'kafkajs-legacy']
@@ -21,7 +21,7 @@ const KNOWN: readonly PartitionerName[] = ['java', 'librdkafka', 'kafkajs-legacy
 export async function inheritedPartitioners(
   cluster: Cluster,
   app: Definition,
-  notes: Pick<StoredTopology, 'note' | 'noteOf'>,
+  notes: StoredNotes,
   stored: Topology,
 ): Promise<Map<string, PartitionerName>> {
   const inherited = new Map<string, PartitionerName>()

@@ -4,7 +4,6 @@
  * global tables. The other loops keep no state: they poll for what the tasks need to know.
  */
 
-import { StateError } from './state-error.ts'
 import { within } from '../../base/clock.ts'
 import { messageOf } from '../../base/errors.ts'
 import { PrometheusMetrics } from '../../base/real/exposition.ts'
@@ -26,6 +25,7 @@ import {
   type RunOptions,
 } from './run-context.ts'
 import type { AppHealth } from './running.ts'
+import { StateError } from './state-error.ts'
 import { StoredTopology } from './stored-topology.ts'
 import type { Queries, Remote } from './tasks/queries.ts'
 import { Tasks } from './tasks/task-manager.ts'

@@ -1,5 +1,5 @@
 /** Keeps the description of an application in the cluster, and checks each release against it. */
-import { StateError } from './state-error.ts'
+
 import { bytesOf } from '../../base/byte-text.ts'
 import { TOPIC_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
 import { ZERO_UUID } from '../../base/wire/schema.ts'
@@ -27,6 +27,7 @@ import { committedPositions, type GroupPosition } from './predecessors.ts'
 import { inheritedPartitioners } from './rekeyed-state.ts'
 import { checkFunctions } from './release-check.ts'
 import { stateFetcher, TopicChangelog } from './state/changelog.ts'
+import { StateError } from './state-error.ts'
 import type { SchemaWaiter } from './stores/schema-codecs.ts'
 import { RecordQueue } from './tasks/record-queue.ts'
 import { isWatermark } from './time/reports.ts'

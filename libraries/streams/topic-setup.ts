@@ -1,6 +1,5 @@
 /** Validates an application's topics and creates its internal topics. */
 
-import { StateError } from './state-error.ts'
 import { topicExists } from '../client/admin/setup.ts'
 import { hasHiddenSettings } from '../client/admin/topic-setting.ts'
 import { conflict, KEY_BY_ADVICE } from '../client/admin/stream-apps.ts'
@@ -11,6 +10,7 @@ import { isUnknownTopic, missingTopic } from './error-messages.ts'
 import { type Definition, hasState } from './graph/definition.ts'
 import { internalTopicsOf, ownTopics, rowTopicsOf } from './graph/topics.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
+import { StateError } from './state-error.ts'
 import type { Store } from './stores/store.ts'
 
 /** Kafka's default limit on a request, so that it is not below the broker's limit on a record. */

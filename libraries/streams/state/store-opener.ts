@@ -5,12 +5,12 @@
  * fails, the store is rebuilt from the changelog.
  */
 
-import { StateError } from '../state-error.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { CorruptionError, messageOf, StorageError } from '../../../base/errors.ts'
 import type { Kv, KvStores } from '../../../base/kv.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import type { Log, LogFields } from '../../client/observe/log.ts'
+import { StateError } from '../state-error.ts'
 import type { Changelog } from './changelog.ts'
 import { type CommittedStore, type StoreSource, UNCOMMITTED } from './committed-store.ts'
 import { type DiskPosition, DiskStore, MemoryLimit, readPosition } from './disk-store.ts'
