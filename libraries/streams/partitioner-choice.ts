@@ -14,7 +14,6 @@ import { ownKeyOf } from '../client/topics/own-key.ts'
 import type { Part, Source } from './graph/graph.ts'
 import { declaredIn, type PartitionerName, partitionBy } from './graph/partitioners.ts'
 import { CLOCK_KEY, PREFIX, storeKey } from './state/layout.ts'
-import type { StoredTopology } from './stored-topology.ts'
 import type { Store } from './stores/store.ts'
 
 /** The number of distinct keys to sample, enough to make a chance match unlikely. */

@@ -77,8 +77,8 @@ async function scan(access: StoreAccess, app: Definition, position: Position, st
     const text =
       `${name} has state for ${keys.rounded} in partition ${position.partition}, which an ` +
       'earlier version of json() has probably rounded, so that records with the exact integer ' +
-      'would not find it; start the program under a new name'
-    doubts.push({ name, text })
+      'would not find it'
+    doubts.push({ name, text, needsInput: true })
   }
   rejectDoubts(app, doubts)
   return lowest > highest ? [] : [lowest, highest]
