@@ -35,6 +35,12 @@ export class ColumnTypes {
     for (const name of this.names.keys()) {
       if (usage.needs(name)) this.types.set(name, this.#pruned(fields.get(name)!, [name]))
     }
+    if (usage.comparesExtracted) {
+      this.errors.push(
+        "the result of -> is JSON, so it needs a cast to be compared: write " +
+          "(_value->'n')::double for numbers, or _value->>'n' for text",
+      )
+    }
     const sizes = [...this.types].map(([name, type]) => ({ name, type, leaves: leavesOf(type) }))
     let excess = sizes.reduce((sum, { leaves }) => sum + leaves, -LEAVES_MAX)
     for (const { name, type, leaves } of sizes.sort((a, b) => b.leaves - a.leaves)) {
@@ -122,14 +128,19 @@ export class ColumnTypes {
     const isCompared = usage.isOperand(this.#topic, name, 'value')
     const isMixed = type.meaning === 'mixed'
     const field = path.map((one) => (/^[a-z_]\w*$/i.test(one) ? one : identifier(one))).join('.')
-    const unnamed = usage.comparesUnnamed ? ', and name the columns that the query compares' : ''
+    // An object is compared member by member.
+    const isInKey = path.slice(0, -1).some((outer) => {
+      return usage.isOperand(this.#topic, outer, 'value') || usage.grouped.has(outer)
+    })
+    const isUnnamed = usage.comparesUnnamed || usage.groupsUnnamed || isInKey
+    const unnamed = isUnnamed ? ', and name the columns that the query compares' : ''
     if (sqlType === 'JSON') {
       const hasValues = (isMixed && !isItem) || usage.membersOf(name).size > 0
       const isUsed =
         isCompared ||
         usage.isOperand(this.#topic, name, 'form') ||
         (hasValues && usage.isOperand(this.#topic, name, 'type')) ||
-        (type.meaning !== undefined && usage.comparesUnnamed)
+        (type.meaning !== undefined && (isUnnamed || usage.grouped.has(name)))
       if (!isUsed) return JSON_TYPE
       const [member] = usage.membersOf(name)
       const value = field + (member === undefined ? (isItem ? '[1]' : '') : `.${member}`)

@@ -29,7 +29,20 @@ interface Node {
   readonly replace_list?: readonly { readonly key: string; readonly value: Node }[]
   readonly cte_map?: { readonly map?: readonly { key: string; value: { query_node: Node } }[] }
   readonly select_list?: readonly Node[]
-  readonly modifiers?: readonly { readonly orders?: readonly { readonly expression: Node }[] }[]
+  readonly modifiers?: readonly Modifier[]
+  readonly query?: Node
+  readonly expr?: Node
+  readonly distinct?: boolean
+  readonly group_expressions?: readonly Node[]
+  readonly aggregate_handling?: string
+  readonly setop_type?: string
+  readonly setop_all?: boolean
+}
+
+interface Modifier {
+  readonly type: string
+  readonly orders?: readonly { readonly expression: Node }[]
+  readonly distinct_on_targets?: readonly Node[]
 }
 
 /** An expression depends on a field's value, on its text or parts, or at least on its type. */
@@ -79,6 +92,10 @@ export class FieldUsage {
   needsAll = false
   /** Whether the query compares columns without naming them, as `from t order by 1` does. */
   comparesUnnamed = false
+  /** Whether the query groups by columns without naming them, as `select distinct *` does. */
+  groupsUnnamed = false
+  /** Whether the query compares JSON that it has extracted, as `order by _value->'n'` does. */
+  comparesExtracted = false
   /** Whether the query only shows the types of columns. */
   onlyDescribes = true
   /** Whether the query writes a file or a table. */
@@ -92,6 +109,8 @@ export class FieldUsage {
   readonly whole = new Names()
   /** The `a` of `a.*` or `unnest(a)`. */
   readonly expanded = new Names()
+  /** The names by whose whole value the query groups rows, or removes duplicates. */
+  readonly grouped = new Names()
   readonly #roles = { value: new Names(), form: new Names(), type: new Names() }
   /** Like `#roles`, without references to aliases. A name has `TOPIC/` in front if known. */
   readonly #operands = { value: new Names(), form: new Names(), type: new Names() }
@@ -216,6 +235,10 @@ export class FieldUsage {
     if (/^arg_?(min|max)|^(min|max)_by/.test(node.function_name ?? '')) {
       this.#visit(secondOperand(node), 'value', scope)
     }
+    this.comparesExtracted ||= isExtraction(node) && this.#isCompared(node, outer)
+    if (node.show_type === 'SUMMARY') this.#visitColumns(node.query!, () => 'value')
+    if (node.setop_type !== undefined) this.#visitBranches(node)
+    for (const key of groupKeysOf(node)) this.#visitAs(key, 'group', scope)
     const { modifiers = [], ...parts } = node
     // The column `a.b` of a subquery has the implicit alias `b`.
     parts.select_list &&= parts.select_list.map((one) => ({ alias: lastName(one), ...one }))
@@ -237,6 +260,46 @@ export class FieldUsage {
     }
     for (const [key, part] of Object.entries(parts))
       this.#visit(part, CLAUSE_ROLES[key] ?? role, scope)
+  }
+
+  #isCompared(node: Node, outer: Role): boolean {
+    return outer === 'value' || aliasesOf(node).some((alias) => this.#roles.value.has(alias))
+  }
+
+  /** Grouping tests for equality, which depends on the type, but not on the order of its values. */
+  #visitAs(expression: Node, role: Role | 'group', scope: Scope): void {
+    this.#visit(expression, role === 'group' ? 'type' : role, scope)
+    if (role !== 'group') return
+    this.groupsUnnamed ||= expression.class === 'STAR'
+    const path = listOf(expression).column_names
+    if (path && !scope.aliases.includes(path.join('.').toLowerCase()))
+      this.grouped.add(path.at(-1)!)
+  }
+
+  /** Visits the columns of each branch of a query. */
+  #visitColumns(query: Node, roleOf: (column: Node, at: number) => Role | 'group'): void {
+    for (const { select_list = [], from_table } of branchesOf(query)) {
+      const scope = from_table ? this.#scopeOf(from_table) : NO_SCOPE
+      for (const [at, one] of select_list.entries()) this.#visitAs(one, roleOf(one, at), scope)
+    }
+  }
+
+  /** The columns of a UNION have the names, and therefore the uses, of its first branch. */
+  #visitBranches(query: Node): void {
+    if (!query.setop_all || !query.setop_type!.startsWith('UNION'))
+      this.#visitColumns(query, () => 'group')
+    if (query.setop_type === 'UNION_BY_NAME') return
+    const first = branchesOf(query)[0]!.select_list ?? []
+    const names = first.map((one) => one.alias ?? lastName(one))
+    const hasStar = first.some((one) => one.class === 'STAR')
+    this.#visitColumns(query, (column, at) => {
+      if (first.includes(column)) return 'passed'
+      // The position of a column is not known after a star.
+      if (hasStar && column.class !== 'STAR') return 'type'
+      const possible = column.class === 'STAR' ? names.slice(at) : [names[at]]
+      const hasUse = (use: Use) => possible.some((name) => name && this.#roles[use].has(name))
+      return USES.find(hasUse) ?? 'passed'
+    })
   }
 
   /** `path` has the enclosing queries, because a CTE can refer to its own name. */
@@ -284,6 +347,39 @@ const selectedAliases = ({ select_list = [] }: Node): string[] =>
   select_list
     .flatMap(({ alias, replace_list = [] }) => alias ?? replace_list.map(({ key }) => key))
     .map((name) => name.toLowerCase())
+
+/** Returns the `a` of `a[1]`, and any other expression as it is. */
+const listOf = (node: Node): Node =>
+  node.type === 'ARRAY_EXTRACT' && node.children![1]!.literal?.kind !== 'STRING'
+    ? listOf(node.children![0]!)
+    : node
+
+const branchesOf = (query: Node): Node[] =>
+  query.setop_type === undefined ? [query] : query.children!.flatMap(branchesOf)
+
+/** The parser takes `a->'b'` for a lambda. */
+const isExtraction = ({ type, expr, function_name }: Node): boolean =>
+  (type === 'LAMBDA' && expr?.class === 'CONSTANT') || function_name === 'json_extract'
+
+/** Returns the expressions of GROUP BY and DISTINCT, with positions, aliases and ALL resolved. */
+function groupKeysOf(node: Node): readonly Node[] {
+  const { select_list = [], group_expressions = [], modifiers = [] } = node
+  if (node.distinct) return node.arguments?.map(({ expression }) => expression) ?? []
+  const distinct = modifiers.find(({ type }) => type === 'DISTINCT_MODIFIER')
+  const isAll = node.aggregate_handling === 'FORCE_AGGREGATES'
+  return [
+    ...group_expressions,
+    ...(distinct ? (distinct.distinct_on_targets ?? select_list) : []),
+    ...(isAll ? select_list : []),
+  ].flatMap((key) => {
+    const isMeant = (one: Node, at: number) =>
+      key.class === 'CONSTANT'
+        ? Number(key.literal?.text) === at + 1
+        : one.alias !== undefined && one.alias === lastName(key)
+    // A column takes precedence over an alias of the same name.
+    return [key, ...select_list.filter(isMeant)]
+  })
+}
 
 const secondOperand = (node: Node) =>
   node.right ?? node.children?.[1] ?? node.arguments?.[1]?.expression

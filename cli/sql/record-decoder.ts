@@ -148,7 +148,7 @@ export class RecordDecoder {
     const hasOmitted = omittedCount > 0 && this.usage.needsAll
     const hasFields = this.fields().size > 0
     return [
-      ...(hasFields ? described(this.#fieldless, 'whose value is not a JSON object') : []),
+      ...(hasFields ? described(this.#fieldless, 'whose value is not a JSON object in UTF-8') : []),
       ...described(this.#undecodable.value, 'whose value the registered schema cannot decode'),
       ...described(this.#unrepresentable, 'with a time or number that is out of range'),
       ...(hasOmitted ? [`${counted(omittedCount, 'value')} in fields that have no column`] : []),

@@ -161,6 +161,17 @@ describe('cli/sql/topic-table', () => {
       'select sum(n)::int from (select X as n from t)',
       'select sum(X)::int as n from t order by n',
       'with c as (select X as n from t) select max(c.n)::int from (from c) c, range(1)',
+      'select max(a)::int from (select 1 a union all select 2 union all select X from t)',
+      'select count(*) from (select 10 union select X from t)',
+      'select count(*) from (select X from t except select 500)',
+      'select count(distinct X) from t',
+      'select count(*) from (select distinct X from t)',
+      'select count(*) from (select distinct on (X) _offset from t)',
+      'select count(*) from (select count(*) from t group by X)',
+      'select count(*) from (select X as a, count(*) from t group by a)',
+      'select count(*) from (select X, count(*) from t group by 1)',
+      'select count(*) from (select X, count(*) from t group by all)',
+      'select max::double from (summarize select X from t)',
     ]
     for (const [field, documentOf] of places) {
       const numbers = [9, 10, 500, random.below(1000)]
@@ -186,6 +197,8 @@ describe('cli/sql/topic-table', () => {
     await connection.run('create or replace table peer as select 10 n')
     for (const [sql, rows] of [
       ['select n from t', [['10'], ['"10"'], ['true']]],
+      ['select n from t union all select n from t limit 1', [['10']]],
+      ['select m, count(n) from t group by all', [['1', '3']]],
       ['select sum(m), count(n), sum(len(l)) from t', [['3', '3', '3']]],
       ['select max(n) from (select * replace (n::int as n) from t)', [[10]]],
       ['select count(*) from t join peer p on t.n::int = p.n', [['2']]],
@@ -199,6 +212,8 @@ describe('cli/sql/topic-table', () => {
       'select max(t.n) from t, (select 1 n) s',
       'pivot t on m using sum(n)',
       'from t order by 1',
+      'summarize t',
+      'select distinct * from t',
     ]) {
       await assert.rejects(query(sql, documents), /n has values of several types/, sql)
     }
@@ -210,6 +225,30 @@ describe('cli/sql/topic-table', () => {
     const { rows } = await query('select _offset, * from t order by o.x9::double', documents)
     assert.equal(rows[0]![0], '0')
     await assert.rejects(query('select max(n) from t', [`{"n":${'9'.repeat(40)}}`]), /n::double/)
+  })
+
+  it('does not compare objects that have a member of several types', async () => {
+    const documents = [9, '10'].map((n) => ({ o: { m: 1, p: { n } } }))
+    for (const sql of ['select max(o) from t', 'from t order by o', 'select distinct o.p from t'])
+      await assert.rejects(query(sql, documents), /write o\.p\.n::decimal/, sql)
+    await query('select o from t order by o.m', documents)
+  })
+
+  it('does not order the JSON that a query extracts as text', async () => {
+    const documents = [9, 10].map((n) => ({ n }))
+    for (const value of ["(_value->'n')", "json_extract(_value, 'n')"]) {
+      for (const sql of ['select max(X) from t', 'select X a from t order by a desc limit 1']) {
+        await assert.rejects(query(sql.replace('X', value), documents), /cast/, sql)
+        assert.deepEqual((await query(sql.replace('X', `${value}::int`), documents)).rows, [[10]])
+      }
+    }
+  })
+
+  it('names invalid UTF-8 as the reason why a record has no fields', async () => {
+    const table = await newTable('select n from t', false)
+    const invalid = { ...recordAt(1, ''), value: Buffer.from('{"n":"\xff"}', 'latin1') }
+    await table.append([recordAt(0, '{"n":"a"}'), invalid])
+    await assert.rejects(table.define(connection, ALL_TIME), /UTF-8/)
   })
 
   it('fails for a broken record only if the query uses fields', async () => {
