@@ -1,7 +1,7 @@
 /** Builds the command-line program from its commands. */
 import { Command } from 'commander'
 import { REVISION, VERSION } from '../node/version.ts'
-import { EXIT } from './client/session.ts'
+import { EXIT, noteInheritedRegistry } from './client/session.ts'
 import { addOptionChecks } from './option-checks.ts'
 
 /** The commands by name. They are loaded lazily, because each needs different modules. */
@@ -61,6 +61,7 @@ export async function makeProgram(name = ''): Promise<Command> {
     .helpOption('-h, --help', 'Show this help')
     .helpCommand('help [command]', 'Show help for a command')
     .addHelpText('after', EXAMPLES)
+    .hook('preAction', (_, command) => noteInheritedRegistry(command))
     .exitOverride((error) => {
       process.exit(error.exitCode === 0 ? EXIT.ok : EXIT.usage)
     })

@@ -66,4 +66,18 @@ describe('cli/client/registry', () => {
     const { stdout } = await run(other, 'schema', 'list', '-o', 'json', ...named)
     assert.equal(JSON.parse(stdout).length, 1)
   })
+
+  it("rejects another cluster's registry from the environment beside -b", async () => {
+    const list = (registryOf: TestCluster, brokers: string | undefined, ...words: string[]) => {
+      const variables = { SCHEMA_REGISTRY_URL: registryOf.schemaRegistryUrl }
+      const env = { ...process.env, ...variables, ODRADEK_BOOTSTRAP: brokers }
+      return promisify(execFile)(process.execPath, [PROGRAM, 'schema', 'list', ...words], { env })
+    }
+    const given = ['-b', own.bootstrap]
+    await assert.rejects(list(other, other.bootstrap, ...given), { stderr: /--registry/ })
+    await list(own, undefined, ...given)
+    // Clusters can share a registry, if the user names both in the same place.
+    await list(other, undefined, ...given, '--registry', other.schemaRegistryUrl)
+    await list(other, own.bootstrap)
+  })
 })

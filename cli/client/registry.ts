@@ -20,6 +20,8 @@ const TIMEOUT_MS = 30_000
 
 export interface RegistryOptions {
   readonly registry: string
+  /** Set if the environment names the registry, and the command line may name another cluster. */
+  readonly isRegistryInherited?: boolean
 }
 
 type Target = RegistryOptions & Partial<SharedOptions>
@@ -55,7 +57,7 @@ export async function withRegistry<T>(
   const request = http.request.bind(http)
   const transport = httpTransport({ urls, request, timeoutMs: TIMEOUT_MS })
   const isDefault = typeof target !== 'string' && options.registry === DEFAULT_URLS
-  let isChecked = !isDefault
+  let isChecked = !isDefault && !(options.isRegistryInherited && namedBrokers(options))
   const checked: Transport = async (one) => {
     if (!isChecked) await expectOwnRegistry(new RestClient(transport), options)
     isChecked = true
@@ -83,7 +85,10 @@ async function isOwnCluster(options: Target, id: string | undefined, hasOwnCa: b
   return (await clusterIdOf(options)) === id
 }
 
-/** Next to brokers that the user has named, the default registry must report their cluster ID. */
+/**
+ * Next to brokers that the user has named, the default registry must report their cluster ID, and
+ * an inherited one must not report another.
+ */
 async function expectOwnRegistry(client: RestClient, options: Target): Promise<void> {
   const brokers = namedBrokers(options)
   if (brokers === undefined && options.bootstrap === undefined) return
@@ -91,10 +96,12 @@ async function expectOwnRegistry(client: RestClient, options: Target): Promise<v
   // Some registries lack this route. Any other failure recurs when a schema is requested.
   const identity = await client.call<Identity>('GET', '/v1/metadata/id').catch(() => undefined)
   const owner = identity?.scope?.clusters?.['kafka-cluster']
-  if (owner ? owner === (await clusterIdOf(options)) : brokers === undefined) return
+  const isDefault = options.registry === DEFAULT_URLS
+  if (owner ? owner === (await clusterIdOf(options)) : !isDefault || brokers === undefined) return
+  const place = isDefault ? 'the default address' : 'SCHEMA_REGISTRY_URL'
   throw new ForeignRegistryError(
-    `the schema registry of the cluster at ${brokers ?? DEFAULT_BOOTSTRAP} was not found at the ` +
-      'default address; pass its URL with --registry, or set SCHEMA_REGISTRY_URL',
+    `the schema registry of the cluster at ${brokers ?? DEFAULT_BOOTSTRAP} was not found at ` +
+      `${place}; pass its URL with --registry`,
     EXIT.usage,
   )
 }

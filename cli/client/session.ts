@@ -75,6 +75,14 @@ export function withSharedOptions(
     .option('--timeout <ms>', 'Request timeout, in milliseconds or such as 30s', timeout)
 }
 
+/** A hook for every command. Clusters can share a registry, if the user names both together. */
+export function noteInheritedRegistry(command: Command): void {
+  const isFrom = (name: string, source: string) => command.getOptionValueSource(name) === source
+  const isGiven =
+    isFrom('bootstrap', 'cli') || (isFrom('commandConfig', 'cli') && !isFrom('bootstrap', 'env'))
+  if (isFrom('registry', 'env') && isGiven) command.setOptionValue('isRegistryInherited', true)
+}
+
 type Work<T> = (cluster: Cluster, format: Format) => Promise<T>
 
 /** Runs `work` with a cluster client, then closes it. Adds hints to connection errors. */
