@@ -16,8 +16,9 @@ import {
   effectiveValue,
   enablesTier,
   ignoresDefaultPolicy,
-  isQueue,
-  QUEUE_ENABLE,
+  isOn,
+  JOB_SWITCHES,
+  keepsJobs,
 } from './topic-log-config.ts'
 import { TOPIC_SETTINGS } from './topic-settings.ts'
 import { addressCounts, unmatchableAddress } from './validators.ts'
@@ -114,8 +115,10 @@ export function alterWhole(
     return { error: INVALID_REQUEST, message: `Null value not supported for: ${names}` }
   }
   const next = new Map(values.map(({ name, value }) => [name, value ?? '']))
-  // Tools that replace all values do not know the one that `odradek/queue` has added.
-  if (isQueue(current) && !next.has(QUEUE_ENABLE)) next.set(QUEUE_ENABLE, 'true')
+  // Tools that replace all values do not know those that `odradek/queue` has added.
+  for (const name of JOB_SWITCHES.keys()) {
+    if (isOn(current, name) && !next.has(name)) next.set(name, 'true')
+  }
   return checkEffective(kind, values, settings) ?? checked(kind, current, next, settings)
 }
 
@@ -273,15 +276,15 @@ function checkTopic(
   // A topic that compacts by default must not silently begin to delete its records.
   const isCompacted =
     elements(text('cleanup.policy')).includes('compact') ||
-    (ignoresDefaultPolicy(overrides, settings) && !enablesTier(current) && !isQueue(current))
-  if (isQueue(overrides) && isCompacted) {
-    return `A job queue (${QUEUE_ENABLE}=true) cannot be compacted; set cleanup.policy=delete`
-  }
-  if (isQueue(current) && !isQueue(overrides) && number('queue.retention.hold.bytes') > 0n) {
-    return (
-      `Turning ${QUEUE_ENABLE} off drops the delayed jobs and schedules, and lets retention ` +
-      'delete unfinished jobs. Confirm that with queue.retention.hold.bytes=0'
-    )
+    (ignoresDefaultPolicy(overrides, settings) && !enablesTier(current) && !keepsJobs(current))
+  for (const [name, loss] of JOB_SWITCHES) {
+    if (isOn(overrides, name)) {
+      if (!isCompacted) continue
+      return `A topic with ${name}=true cannot be compacted; set cleanup.policy=delete`
+    }
+    if (isOn(current, name) && number('queue.retention.hold.bytes') > 0n) {
+      return `Turning ${name} off ${loss}. Confirm that with queue.retention.hold.bytes=0`
+    }
   }
   if (!enablesTier(overrides)) {
     if (!enablesTier(current) || isTrue('remote.log.delete.on.disable')) return undefined

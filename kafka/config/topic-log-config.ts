@@ -46,21 +46,34 @@ export function effectiveValue(
 
 /**
  * Whether the topic has the policy `delete` although the brokers' default is to compact. Tiered
- * topics and job queues cannot be compacted, and the default can change after their creation.
+ * topics and those that keep jobs cannot be compacted, and the default can change later.
  */
 export function ignoresDefaultPolicy(
   overrides: ReadonlyMap<string, string>,
   settings: Settings,
 ): boolean {
-  if (overrides.has('cleanup.policy') || !(enablesTier(overrides) || isQueue(overrides)))
+  if (overrides.has('cleanup.policy') || !(enablesTier(overrides) || keepsJobs(overrides)))
     return false
   return settings.raw('log.cleanup.policy')?.includes('compact') === true
 }
 
 export const QUEUE_ENABLE = 'queue.enable'
+export const DEAD_LETTERS_ENABLE = 'errors.deadletterqueue.group.enable'
+
+/** The settings with which a topic keeps jobs beyond its retention, and what ending each loses. */
+export const JOB_SWITCHES = new Map([
+  [QUEUE_ENABLE, 'drops the delayed jobs and schedules, and lets retention delete unfinished jobs'],
+  [DEAD_LETTERS_ENABLE, 'lets retention delete failed jobs'],
+])
+
+export const isOn = (overrides: ReadonlyMap<string, string>, name: string): boolean =>
+  overrides.get(name)?.trim().toLowerCase() === 'true'
 
 export const isQueue = (overrides: ReadonlyMap<string, string>): boolean =>
-  overrides.get(QUEUE_ENABLE)?.trim().toLowerCase() === 'true'
+  isOn(overrides, QUEUE_ENABLE)
+
+export const keepsJobs = (overrides: ReadonlyMap<string, string>): boolean =>
+  JOB_SWITCHES.keys().some((name) => isOn(overrides, name))
 
 /** Converts a value to another unit. A negative number means "no limit" in every unit. */
 function scaled(value: string, times: number): string {

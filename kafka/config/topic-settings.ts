@@ -216,7 +216,8 @@ export const TOPIC_SETTINGS: readonly TopicSetting[] = [
   ),
   bool('errors.deadletterqueue.group.enable', false, null, { level: 0 }).is(
     'Whether share groups may use this topic as their dead-letter topic. Retention then keeps ' +
-      'the dead letters of job queues until they are replayed or discarded.',
+      'the dead letters of job queues until they are replayed or discarded. ' +
+      'Turning it off needs `queue.retention.hold.bytes=0`.',
   ),
   bool('queue.enable', false, null, { level: 0 }).is(
     'Whether the topic is a job queue, so that retention keeps its records until a share group ' +

@@ -17,6 +17,7 @@ import {
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import type { Failure } from '../../kafka/api/spec.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
+import { isOn, DEAD_LETTERS_ENABLE as OPT_IN } from '../../kafka/config/topic-log-config.ts'
 import type { AuthorizerPort, ControllerPort } from '../../kafka/control.ts'
 import type {
   DeadLetterSource,
@@ -27,7 +28,6 @@ import { deadLetterOwners } from '../../kafka/metadata/security/dead-letter-owne
 import { Unavailable } from '../../kafka/unavailable.ts'
 import type { ShareCalls } from './share-calls.ts'
 
-const OPT_IN = 'errors.deadletterqueue.group.enable'
 const PREFIX = 'errors.deadletterqueue.topic.name.prefix'
 const AUTO_CREATION = 'errors.deadletterqueue.auto.create.topics.enable'
 const CREATION_TIMEOUT_MS = 10_000
@@ -118,5 +118,5 @@ export class NodeDeadLetterTopics implements DeadLetterTopics {
 }
 
 export function takesDeadLetters(image: MetadataImage, topic: string): boolean {
-  return overridesOf(image, RESOURCE.topic, topic).get(OPT_IN)?.trim().toLowerCase() === 'true'
+  return isOn(overridesOf(image, RESOURCE.topic, topic), OPT_IN)
 }
