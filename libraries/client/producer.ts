@@ -29,6 +29,14 @@ export interface TopicOptions {
   readonly batch?: { readonly records: number; readonly sizeBytes: number }
   /** Creates the topic, in place of the broker, when it does not exist or has been deleted. */
   readonly createTopic?: (topic: string) => Promise<void>
+  /** Holds records back until the topic with that ID is approved, as after it was recreated. */
+  readonly approval?: TopicApproval | undefined
+}
+
+export interface TopicApproval {
+  has(topicId: string): boolean
+  /** A rejection fails the records that are waiting. */
+  obtain(topicId: string, deadlineMs: number): Promise<void>
 }
 
 export interface ProducerOptions extends BatchWriterOptions, TopicOptions {
@@ -236,7 +244,10 @@ export class Producer {
     const view = this.#cluster.known(call.topic)
     const ageMs = this.#cluster.clock.monotonicMs() - (view?.learnedMs ?? -Infinity)
     const isUsable =
-      view !== undefined && ageMs < 2 * PLACEMENT_REFRESH_MS && !holdsOther(queue, view)
+      view !== undefined &&
+      ageMs < 2 * PLACEMENT_REFRESH_MS &&
+      !holdsOther(queue, view) &&
+      this.#optionsOf(call.topic).approval?.has(view.id) !== false
     if (queue.unplaced.length === 0 && isUsable && missingPartition(call, view) === undefined) {
       // A failure here is reported by the lookup of a later call.
       if (ageMs > PLACEMENT_REFRESH_MS) this.#writer.refresh(call.topic).catch(() => {})
@@ -253,6 +264,8 @@ export class Producer {
       const { deadlineMs } = queue.unplaced[0]!
       try {
         const view = await this.#lookUp(topic, deadlineMs)
+        const { approval } = this.#optionsOf(topic)
+        if (approval?.has(view.id) === false) await approval.obtain(view.id, deadlineMs)
         // The batches for a deleted topic of this name come back first, which keeps their order.
         if (holdsOther(queue, view)) {
           await new Promise<void>((resolve) => {

@@ -38,7 +38,7 @@ import {
 } from '../client/admin/job-operations.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { ClientError, contextOf, deliveryTimedOut, hasCode } from '../client/errors.ts'
-import type { ProducerRecord } from '../client/producer.ts'
+import type { ProducerRecord, TopicApproval } from '../client/producer.ts'
 import { persist } from '../client/retry.ts'
 import { Declaration } from './declaration.ts'
 import { explained } from './error-messages.ts'
@@ -84,6 +84,8 @@ export class Adder {
   readonly #producer: JobProducer
   readonly #declaration: Declaration
   readonly #idPrefix: string
+  /** The ID of the topic that was last declared. A recreated topic may not be a queue. */
+  #declaredId: string | undefined
   #calls: Call[] = []
   #last: Promise<unknown> = Promise.resolve()
   #isRunning = false
@@ -101,7 +103,14 @@ export class Adder {
     this.#topic = topic
     this.#random = random
     this.#createTopic = createTopic
-    this.#producer = new JobProducer(connection, topic, createTopic)
+    const approval: TopicApproval = {
+      has: (topicId) => (this.#declaredId ?? topicId) === topicId,
+      obtain: async (topicId, untilMs) => {
+        await this.#declare(untilMs)
+        this.#declaredId = topicId
+      },
+    }
+    this.#producer = new JobProducer(connection, topic, { createTopic, approval })
     const { clock } = this.#cluster
     this.#declaration = new Declaration({ clock, declare: (untilMs) => this.#declare(untilMs) })
     this.#idPrefix = random.bytes(12).toString('base64url')
@@ -234,14 +243,19 @@ export class Adder {
     const operations = [{ ...BLANK, kind: DECLARE, id: '' }]
     let attempts = 0
     // Any leader can respond, so one partition that is offline does not stop the others.
-    const send = async (round: Round) =>
-      this.#send(attempts++ % (await this.#partitionCount()), operations, round)
+    let topicId: string | undefined
+    const send = async (round: Round) => {
+      const count = await this.#partitionCount()
+      topicId = this.#cluster.known(this.#topic)?.id
+      return this.#send(attempts++ % count, operations, round)
+    }
     try {
       await this.#until(deadlineMs, (round) => this.#retried(round, () => send(round)))
     } catch (error) {
       const isKafka = error instanceof ClientError && error.code === 'unsupported'
       if (!isKafka) throw this.#explained(error as Error)
     }
+    this.#declaredId = topicId ?? this.#declaredId
   }
 
   async #partitionCount(): Promise<number> {

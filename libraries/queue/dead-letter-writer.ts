@@ -35,7 +35,7 @@ export class DeadLetterWriter {
     const { deadLetter } = plan
     if (deadLetter === undefined) return
     const create = () => prepareDeadLetters(cluster, plan, support)
-    this.#producer = new JobProducer(deps, deadLetter, create)
+    this.#producer = new JobProducer(deps, deadLetter, { createTopic: create })
   }
 
   close(): void {

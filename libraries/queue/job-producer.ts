@@ -2,7 +2,12 @@
 import type { Cluster } from '../client/cluster.ts'
 import { SendError } from '../client/errors.ts'
 import { partitionForKey } from '../client/partitioner.ts'
-import { type Delivered, Producer, type ProducerRecord } from '../client/producer.ts'
+import {
+  type Delivered,
+  Producer,
+  type ProducerRecord,
+  type TopicOptions,
+} from '../client/producer.ts'
 import { explained } from './error-messages.ts'
 
 export interface Connection {
@@ -25,12 +30,16 @@ export class JobProducer {
   #round = new Round()
   #flushed: Promise<unknown> = Promise.resolve()
 
-  constructor({ cluster, producer }: Connection, topic: string, createTopic: () => Promise<void>) {
+  constructor(
+    { cluster, producer }: Connection,
+    topic: string,
+    ofTopic: Omit<TopicOptions, 'batch'>,
+  ) {
     const options = { deliveryTimeoutMs: DELIVERY_TIMEOUT_MS, firstTurn: cluster.clock.nowMs() }
     this.#cluster = cluster
     this.#producer = producer ?? new Producer(cluster, options)
     this.#topic = topic
-    this.close = this.#producer.configure(topic, { batch: BATCH, createTopic })
+    this.close = this.#producer.configure(topic, { batch: BATCH, ...ofTopic })
   }
 
   get deliveryTimeoutMs(): number {

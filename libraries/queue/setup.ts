@@ -151,6 +151,7 @@ export async function prepareGroup<T>(cluster: Cluster, asked: Plan<T>, log: Log
   // This throws on a broker without share groups, whose other errors would be confusing.
   ;(await cluster.any()).version(shareFetch as never)
   const found = await findGroup(cluster, asked)
+  await expectQueue(cluster, asked.topic)
   const attempts = found.current.has(DELIVERY_LIMIT) ? asked.attempts : await fit(cluster, asked)
   // The settings of the whole group are those of its first queue.
   const { topic, group } = asked
@@ -179,19 +180,22 @@ export async function prepareGroup<T>(cluster: Cluster, asked: Plan<T>, log: Log
       failures.push(error)
     })
     if (configured === undefined) continue
-    await expectKept(found, asked)
+    expectKept(found, asked)
     logDifferences(asked, candidate, kept, log)
     return configured
   }
   throw failures.at(-1)
 }
 
-/** Throws UserError if retention could delete jobs that the group has not finished. */
-async function expectKept({ cluster, whyUndeclared }: Found, { topic, group }: GroupPlan) {
+async function expectQueue(cluster: Cluster, topic: string): Promise<void> {
   await declareTopic(remoteRequests(cluster), topic).catch((cause: unknown) => {
     if (!hasCode(cause, [POLICY_VIOLATION, INVALID_TOPIC_EXCEPTION])) throw cause
     throw new UserError(`queue ${topic}: ${contextOf(cause)}`, 1, { code: 'conflict', cause })
   })
+}
+
+/** Throws UserError if retention could delete jobs that the group has not finished. */
+function expectKept({ whyUndeclared }: Found, { topic, group }: GroupPlan): void {
   // A leader always looks up the progress of the group that has the queue's name.
   if (whyUndeclared === undefined || group === topic) return
   const text =
@@ -398,11 +402,13 @@ async function apply(found: Found, plan: GroupPlan, settings: Configs, validateO
     if (!hasCode(error, [...DENIED, ...INVALID])) throw error
     // An administrator's group may lack spare deliveries.
     if (hasCode(error, DENIED) && changes.every(([name]) => name === SPARE)) return
-    const text = hasCode(error, [GROUP_AUTHORIZATION_FAILED])
+    if (hasCode(error, DENIED) && !hasCode(error, [GROUP_AUTHORIZATION_FAILED])) {
+      const text = `${lettersAclOf(plan)}; ${OR_DROP}`
+      throw new UserError(text, 1, { code: 'unauthorized', cause: error })
+    }
+    const text = hasCode(error, DENIED)
       ? `the worker may not configure group ${group}; grant it AlterConfigs on the group, or set`
-      : hasCode(error, DENIED)
-        ? `the worker needs the ACL Write on its dead-letter topic ${plan.deadLetter} to set`
-        : `the broker rejected the settings of group ${group} (${(error as Error).message}):`
+      : `the broker rejected the settings of group ${group} (${(error as Error).message}):`
     const isUndeclared = hasCode(error, DENIED) && current.get(SHARE_TOPICS) === ''
     const declaration = isUndeclared ? `, ${SHARE_TOPICS}=${queue}` : ''
     const isOfLetters =
@@ -413,6 +419,9 @@ async function apply(found: Found, plan: GroupPlan, settings: Configs, validateO
     })
   }
 }
+
+const lettersAclOf = ({ deadLetter }: GroupPlan): string =>
+  `the worker needs the ACLs Write and DescribeConfigs on its dead-letter topic ${deadLetter}`
 
 /** Returns the size limit that lets any job of a queue be a dead letter, if the ACLs show it. */
 async function roomFor(cluster: Cluster, queue: string): Promise<Configs> {
@@ -464,8 +473,7 @@ export async function prepareDeadLetters(
   } catch (error) {
     if (!hasCode(error, DENIED)) throw error
     const text =
-      `the worker needs the ACL DescribeConfigs on its dead-letter topic ${name}, which must ` +
-      `have opted in: ` +
+      `${lettersAclOf(plan)}, which must have opted in: ` +
       `${commandOf('npx odradek topic alter', [name], ['--config', `${TAKES_DEAD_LETTERS}=true`])}`
     throw new UserError(text, 1, { code: 'unauthorized', cause: error })
   }

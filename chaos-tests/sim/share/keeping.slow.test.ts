@@ -119,6 +119,29 @@ function jobTests(): void {
     await assert.rejects(all.ask(q.add('job')), NOT_A_QUEUE)
   })
 
+  for (const options of [{}, { key: 'k' }, { id: 'a' }, { delay: '1s' }] as const) {
+    const recreated = async (all: Operated) => {
+      const q = await SimQueue.open(all)
+      const recreate = async (configs: Record<string, string>, pauseMs: number) => {
+        await all.withClient(async (admin) => {
+          await deleteTopic(remoteRequests(admin), 'jobs')
+          await createTopic(admin, 'jobs', 1, { ...SHORT, ...configs })
+        })
+        await runFor(all, pauseMs)
+      }
+      await all.ask(q.add('first'))
+      for (const pauseMs of [0, 11_000]) {
+        await recreate({ 'queue.enable': 'false' }, pauseMs)
+        await assert.rejects(all.ask(q.add('job', options)), NOT_A_QUEUE)
+        await recreate({}, pauseMs)
+        await all.ask(q.add('job', options))
+        await runFor(all, 5000)
+        assert.equal((await q.counts()).waiting, 1)
+      }
+    }
+    scenario(`declares a recreated topic before it adds ${JSON.stringify(options)}`, recreated)
+  }
+
   const undeclared = async (all: Operated) => {
     const q = await SimQueue.open(all)
     for (const group of ['jobs', 'workers']) {
@@ -227,6 +250,21 @@ function letterTests(): void {
     await assert.rejects(q.work({}, fail), /cleanup\.policy=delete/)
     await configure(all, { 'cleanup.policy': 'delete' }, 'dlq.jobs')
     await q.work({}, fail)
+  })
+
+  scenario('rejects later settings that would delete them', async (all) => {
+    const q = await SimQueue.open(all)
+    await q.work({}, fail)
+    const optIn = 'errors.deadletterqueue.group.enable'
+    for (const change of [
+      { 'cleanup.policy': 'compact' },
+      { 'cleanup.policy': 'compact,delete' },
+      { [optIn]: 'false' },
+      { [optIn]: null },
+    ]) {
+      await assert.rejects(configure(all, change, 'dlq.jobs'))
+    }
+    await configure(all, { [optIn]: 'false', 'queue.retention.hold.bytes': '0' }, 'dlq.jobs')
   })
 
   scenario('frees the dead letters of a deleted queue', async (all) => {
