@@ -6,7 +6,7 @@ import { ofAttempt } from '../consume/attempt.ts'
 import type { Tracer } from '../observe/tracing.ts'
 import { between } from '../options/values.ts'
 import type { Delivered, ProducerRecord as Encoded } from '../producer.ts'
-import { bytesOfView, string } from '../topics/codec.ts'
+import { bytesOfView } from '../topics/codec.ts'
 import { expectTopic, type Topic } from '../topics/topic.ts'
 import type { ProducerRecord, Sender } from '../types.ts'
 
@@ -77,9 +77,6 @@ function encode(topic: Topic<unknown, unknown>, record: AnyRecord, nowMs: number
 }
 
 function encoded(codec: Topic<unknown, unknown>['value'], value: unknown): Uint8Array {
-  // Buffer.from would also accept an array, and write its numbers as bytes.
-  if (codec === string && typeof value !== 'string')
-    throw new TypeError(`the string codec needs a string, not ${typeof value}`)
   const bytes = codec.encode(value)
   if (!ArrayBuffer.isView(bytes))
     throw new TypeError(`the codec ${codec.name} did not return bytes`)

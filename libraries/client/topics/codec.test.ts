@@ -1,7 +1,15 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 import * as v from 'valibot'
-import { decodeAt, decodeText, encodeText, json, keptValueOf, storedCodecOf } from './codec.ts'
+import {
+  decodeAt,
+  decodeText,
+  encodeText,
+  json,
+  keptValueOf,
+  storedCodecOf,
+  string,
+} from './codec.ts'
 import { topic } from './topic.ts'
 
 describe('libraries/client/topics/codec', () => {
@@ -95,9 +103,22 @@ describe('libraries/client/topics/codec', () => {
   })
 
   it('rejects what JSON would replace, and names the property', () => {
-    const lost = [new Set([1]), new Map(), new Error('e'), new Int8Array(1), new Date(Number.NaN)]
+    class Money {
+      readonly #cents = 1
+      get cents() {
+        return this.#cents
+      }
+    }
+    const lost = [
+      new Money(),
+      new Set([1]),
+      new Map(),
+      new Error('e'),
+      new Int8Array(1),
+      new Date(Number.NaN),
+    ]
     for (const codec of CODECS) {
-      for (const one of [...lost, Number.NaN, Infinity])
+      for (const one of [...lost, Number.NaN, Infinity, undefined, () => {}])
         assert.throws(() => codec.encode({ a: [0, one] }), /in a\.1 /)
       for (const one of lost)
         assert.throws(() => encodeText(storedCodecOf(codec), { a: one }), /in a /)
@@ -112,8 +133,27 @@ describe('libraries/client/topics/codec', () => {
       x = 1
     }
     const rest = [new Point(), new Date(0), Buffer.of(1), { toJSON: () => 1, no: new Set() }]
-    const value = { rest, gap: [undefined], absent: undefined, run() {}, bare: Object.create(null) }
+    const value = { rest, absent: undefined, run() {}, bare: Object.create(null) }
     assert.equal(`${json().encode(value)}`, JSON.stringify(value))
+  })
+
+  it('writes a bigint with the toJSON that a program has given it, except in state', () => {
+    const toJSON = function (this: bigint) {
+      return String(this)
+    }
+    Object.assign(BigInt.prototype, { toJSON })
+    try {
+      assert.equal(`${json().encode({ a: 5n })}`, '{"a":"5"}')
+      const stored = storedCodecOf(json())
+      assert.deepEqual(decodeText(stored, encodeText(stored, [5n])), [5n])
+    } finally {
+      Reflect.deleteProperty(BigInt.prototype, 'toJSON')
+    }
+  })
+
+  it('rejects what the string codec would change', () => {
+    for (const value of ['ab😀'.slice(0, 3), '\udc00', [1, 300]])
+      assert.throws(() => string.encode(value as string), TypeError)
   })
 
   it('rejects invalid UTF-8, but not a replacement character', () => {

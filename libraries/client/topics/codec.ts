@@ -189,7 +189,13 @@ function writtenFormOf(encode: unknown): JsonForm | undefined {
 /** The codec for UTF-8 strings. */
 export const string: Codec<string> = {
   name: 'string',
-  encode: (text) => Buffer.from(text),
+  encode: (text) => {
+    // Buffer.from would accept an array, and replace half of a surrogate pair.
+    if (typeof text !== 'string')
+      throw new TypeError(`the string codec needs a string, not ${typeof text}`)
+    if (text.isWellFormed()) return Buffer.from(text)
+    throw new TypeError('the string has a lone surrogate, which UTF-8 lacks; use toWellFormed()')
+  },
   decode: decodeString,
 }
 

@@ -1,7 +1,7 @@
 /**
  * JSON that changes no value. `JSON.parse` rounds 64-bit integers, and `JSON.stringify` rejects a
  * bigint and writes `null` or `{}` for what it cannot represent. Ordinary values still go through
- * those two functions, after a check that costs a small fraction of their time.
+ * those two functions, with a check that is much cheaper than a replacer or a reviver.
  *
  * Every form is valid JSON for any other reader. The forms differ only in how they spell numbers.
  */
@@ -55,14 +55,16 @@ function isPlain(value: unknown, depth: number): boolean {
   if (depth === PLAIN_DEPTH_MAX) return false
   if (Array.isArray(value)) {
     for (let at = 0; at < value.length; at++) {
-      const one: unknown = value[at]
-      if (!(typeof one === 'object' ? isPlain(one, depth + 1) : isPlainScalar(one))) return false
+      const one: unknown = value.at(at)
+      if (typeof one === 'number') {
+        if (!(Math.abs(one) <= Number.MAX_SAFE_INTEGER)) return false
+      } else if (one === undefined || !isPlain(one, depth + 1)) return false
     }
     return true
   }
   if (value.constructor !== Object) {
     if (value.constructor === Date) return !Number.isNaN((value as Date).getTime())
-    if ('toJSON' in value || classOf(value) !== 'Object') return false
+    if ('toJSON' in value || classOf(value) !== 'Object' || isOpaque(value)) return false
   }
   for (const name in value) {
     const one = (value as Record<string, unknown>)[name]
@@ -80,15 +82,25 @@ function isPlainScalar(value: unknown): boolean {
 
 const classOf = (value: object): string => Object.prototype.toString.call(value).slice(8, -1)
 
+/** Whether an object is an instance of a class, and has no public property. */
+function isOpaque(value: object): boolean {
+  // Test runners such as Jest have their own `Object`.
+  const name: unknown = value.constructor?.name
+  return name !== undefined && name !== 'Object' && Object.keys(value).length === 0
+}
+
 function printed(given: unknown, form: JsonForm, path: string[], parents: object[]) {
   const fail = (what: string, remedy: string): never => {
     const where = path.length === 0 ? '' : ` in ${path.join('.')}`
     throw new TypeError(`cannot encode ${what}${where} as JSON; ${remedy}`)
   }
   let value = given
-  if (typeof given === 'object' && typeof (given as Date | null)?.toJSON === 'function') {
+  // A program can define `BigInt.prototype.toJSON`, but state keeps its bigints.
+  const mayConvert = typeof given === 'object' || (typeof given === 'bigint' && !form.isInternal)
+  if (mayConvert && typeof (given as Date | null)?.toJSON === 'function') {
     value = (given as Date).toJSON(path.at(-1) ?? '')
-    if (value === null && classOf(given!) === 'Date') fail('an invalid Date', 'use null instead')
+    if (value === null && classOf(given as object) === 'Date')
+      fail('an invalid Date', 'use null instead')
   }
   if (typeof value === 'bigint') return `${value}${form.isInternal ? BIGINT : ''}`
   if (typeof value === 'number' && !isPlainScalar(value)) {
@@ -100,6 +112,8 @@ function printed(given: unknown, form: JsonForm, path: string[], parents: object
   const isArray = Array.isArray(value)
   if (!isArray && classOf(value) !== 'Object')
     fail(`the ${classOf(value)}`, 'use an array, a plain object or a custom codec')
+  if (!isArray && isOpaque(value))
+    fail(`a ${value.constructor.name} without public fields`, 'give its class a toJSON method')
   parents.push(value)
   let text = ''
   for (const name of isArray ? (value as unknown[]).keys() : Object.keys(value)) {
@@ -108,6 +122,7 @@ function printed(given: unknown, form: JsonForm, path: string[], parents: object
     const inner: string | undefined = isPlain(one, PLAIN_DEPTH_MAX - 2)
       ? JSON.stringify(one)
       : printed(one, form, path, parents)
+    if (isArray && inner === undefined && !form.isInternal) fail(typeof one, 'use null instead')
     path.pop()
     if (isArray) text += `,${inner ?? 'null'}`
     else if (inner !== undefined) text += `,${JSON.stringify(name)}:${inner}`
@@ -120,7 +135,7 @@ function printed(given: unknown, form: JsonForm, path: string[], parents: object
 export function parseExactJson(text: string, form: JsonForm): unknown {
   const plain: unknown = JSON.parse(text)
   const hasMarks = form.isInternal && (text.includes(BIGINT) || text.includes(NAN))
-  if (!hasMarks && !mayHaveLongInteger(text)) return plain
+  if (!hasMarks && !(mayHaveLongInteger(text) && hasUnsafeNumber(plain))) return plain
   // In a second document, the numbers in question are strings, which keep their spelling.
   const quoted = text.replace(STRINGS_AND_NUMBERS, (token) => {
     const isMarked = hasMarks && (token === NAN || MARKED_INTEGER.test(token))
@@ -155,9 +170,25 @@ function mayHaveLongInteger(text: string): boolean {
     const last = start + LONG_DIGITS - 1
     if (last >= length || !isDigit(text.charCodeAt(last))) continue
     while (at + 1 < length && isDigit(text.charCodeAt(at + 1))) at++
-    // Most long runs of digits are fractions, or are in strings.
-    if (at >= last && (start === 0 || ':,[- \t\r\n'.includes(text[start - 1]!))) return true
+    if (at >= last) return true
   }
+  return false
+}
+
+/** Most long runs of digits are fractions or strings, which the parsed value shows sooner. */
+function hasUnsafeNumber(value: unknown): boolean {
+  if (typeof value === 'number') return Math.abs(value) > Number.MAX_SAFE_INTEGER
+  if (typeof value !== 'object' || value === null) return false
+  if (Array.isArray(value)) {
+    for (let at = 0; at < value.length; at++) {
+      // With an index, V8 would convert an array of doubles to one of boxed numbers.
+      const one: unknown = value.at(at)
+      if (typeof one === 'number' ? Math.abs(one) > Number.MAX_SAFE_INTEGER : hasUnsafeNumber(one))
+        return true
+    }
+    return false
+  }
+  for (const name in value) if (hasUnsafeNumber(value[name as keyof object])) return true
   return false
 }
 
