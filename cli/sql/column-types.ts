@@ -37,7 +37,7 @@ export class ColumnTypes {
     }
     if (usage.comparesExtracted) {
       this.errors.push(
-        "the result of -> is JSON, so it needs a cast to be compared: write " +
+        'the result of -> is JSON, so it needs a cast to be compared: write ' +
           "(_value->'n')::double for numbers, or _value->>'n' for text",
       )
     }
