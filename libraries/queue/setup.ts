@@ -151,7 +151,6 @@ export async function prepareGroup<T>(cluster: Cluster, asked: Plan<T>, log: Log
   // This throws on a broker without share groups, whose other errors would be confusing.
   ;(await cluster.any()).version(shareFetch as never)
   const found = await findGroup(cluster, asked)
-  await expectQueue(cluster, asked.topic)
   const attempts = found.current.has(DELIVERY_LIMIT) ? asked.attempts : await fit(cluster, asked)
   // The settings of the whole group are those of its first queue.
   const { topic, group } = asked
@@ -180,11 +179,15 @@ export async function prepareGroup<T>(cluster: Cluster, asked: Plan<T>, log: Log
       failures.push(error)
     })
     if (configured === undefined) continue
+    await expectQueue(cluster, topic)
     expectKept(found, asked)
     logDifferences(asked, candidate, kept, log)
     return configured
   }
-  throw failures.at(-1)
+  const failure = failures.at(-1) as Error
+  // The advice for a group that the worker may not configure also makes the topic a queue.
+  if (!hasCode(failure.cause, [GROUP_AUTHORIZATION_FAILED])) await expectQueue(cluster, topic)
+  throw failure
 }
 
 async function expectQueue(cluster: Cluster, topic: string): Promise<void> {
