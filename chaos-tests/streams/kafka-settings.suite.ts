@@ -256,13 +256,16 @@ function topicTests(): void {
     await assert.rejects(summer('old').start(optionsFor(ports.plain)), /=LogAppendTime/)
   })
 
-  it('needs no Create ACL once the command in its error has been run', async () => {
+  it('needs no Create ACL once the commands in its errors have been run', async () => {
     const options = await userFor('least')
     await makeTopics('least')
-    const error = await summer('least')
-      .start(options)
-      .then(() => assert.fail('started'), String)
-    await odradek(/npx odradek (topic create .*)$/.exec(error)![1]!)
+    for (const store of ['sums', '__offsets', '__topology']) {
+      const error = await summer('least')
+        .start(options)
+        .then(() => assert.fail('started'), String)
+      assert.match(error, new RegExp(`topic create least-${store}-changelog`))
+      await odradek(/npx odradek (topic create .*)$/.exec(error)![1]!)
+    }
     await using _ = await summer('least').start(options)
     await client.send('least-in', [['a', 2]])
     assert.deepEqual(await sums('least', 1), [2])
