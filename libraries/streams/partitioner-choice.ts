@@ -83,7 +83,7 @@ export class PartitionerChoice {
     // Repartitioned records may look for the first rows that their table has had.
     if (!fetched.every(isExternal)) await this.read()
     for (const batches of fetched.filter(isExternal)) {
-      for (const reader = new BatchReader(batches); this.name === undefined && reader.next(); ) {
+      for (const reader = new BatchReader(batches); this.name === undefined && reader.next();) {
         const { key, partition } = reader.record()
         const sample: Sample = new Map(key === null ? [] : [[textOf(key), partition]])
         if (this.#isAmbiguous(sample)) continue

@@ -1,9 +1,9 @@
 /** Validates an application's topics and creates its internal topics. */
 
 import { topicExists } from '../client/admin/setup.ts'
-import { hasHiddenSettings } from '../client/admin/topic-setting.ts'
 import { conflict, KEY_BY_ADVICE } from '../client/admin/stream-apps.ts'
 import { CHECKPOINTS_SUFFIX } from '../client/admin/stream-topics.ts'
+import { hasHiddenSettings } from '../client/admin/topic-setting.ts'
 import type { Cluster, TopicOptions } from '../client/cluster.ts'
 import { deadlinesOf } from './erasure.ts'
 import { isUnknownTopic, missingTopic } from './error-messages.ts'

@@ -5,8 +5,8 @@
 
 import type { UserError } from '../../base/errors.ts'
 import { commandOf } from '../../base/shell-command.ts'
-import { isExact } from '../client/topics/own-key.ts'
 import { conflict } from '../client/admin/stream-apps.ts'
+import { isExact } from '../client/topics/own-key.ts'
 import { type Doubt, operatorOf, rejectDoubts } from './doubts.ts'
 import { ROW_CHANGES } from './flow/tables/table.ts'
 import { Dataflow, reachable } from './graph/dataflow.ts'

@@ -129,7 +129,10 @@ describe('libraries/streams/migrations: rounded integers', () => {
   for (const seed of seeds(shortOrLong(2, 30))) {
     for (const [name, program] of Object.entries(STOPPING)) {
       it(`stops for ${name}, with seed ${seed}`, async () => {
-        await assert.rejects(upgraded(seed, program), { code: 'conflict', message: /new name/ })
+        await assert.rejects(upgraded(seed, program), {
+          code: 'conflict',
+          message: /new (application )?name/,
+        })
       })
     }
     for (const [name, [program, isOfIds]] of Object.entries(CONTINUING)) {
