@@ -12,9 +12,9 @@ import { commandOf } from '../../base/shell-command.ts'
 import { EXIT } from '../client/session.ts'
 
 export const DUCKDB_PACKAGE = '@duckdb/node-api'
-export const DUCKDB_VERSION = '2.0.0-r.1'
-/** Earlier versions round the numbers in JSON. */
-const MAJOR_VERSION_MIN = 2
+/** Earlier versions round the long numbers in JSON, and so does 2.0.1. */
+const ENGINE_VERSION = '2.0.0'
+export const DUCKDB_VERSION = `${ENGINE_VERSION}-r.1`
 /** Beyond this, DuckDB spills to the temporary directory. */
 const MEMORY_LIMIT_MB = 512
 const MEMORY_LIMIT_MB_MAX = 4096
@@ -46,13 +46,13 @@ function load(): typeof DuckDb {
     }
     try {
       const duckDb: typeof DuckDb = require(path)
-      if (Number.parseInt(duckDb.version().slice(1), 10) >= MAJOR_VERSION_MIN) return duckDb
+      if (duckDb.version() === `v${ENGINE_VERSION}`) return duckDb
     } catch (cause) {
       throw new UserError(`cannot load DuckDB from ${path}: ${messageOf(cause)}`, 1, { cause })
     }
   }
   throw new UserError(
-    `this command needs DuckDB ${MAJOR_VERSION_MIN} or later. Install it with:\n` +
+    `this command needs DuckDB ${ENGINE_VERSION}. Install it with:\n` +
       `  ${commandOf('npm install --prefix', [own, `${DUCKDB_PACKAGE}@${DUCKDB_VERSION}`])}`,
   )
 }
