@@ -14,6 +14,7 @@ describe('base/text', () => {
         const files = [
           Buffer.from(text),
           Buffer.from(marked),
+          Buffer.from(`\uFEFF${marked}`),
           little(marked),
           little(marked).swap16(),
         ]
@@ -38,5 +39,9 @@ describe('base/text', () => {
     const hex = ['fffe000061000000', 'fffe610062'].map((one) => Buffer.from(one, 'hex'))
     for (const file of [little('a=1'), little('a=1').swap16(), ...hex])
       assert.throws(() => decodeText(file, 'f'), /line 1 of f/)
+  })
+
+  it('names U+FFFD, which valid UTF-8 has if an editor has replaced an invalid byte', () => {
+    assert.throws(() => decodeText(Buffer.from('caf\uFFFD'), 'f'), /line 1 of f .*U\+FFFD/)
   })
 })

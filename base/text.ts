@@ -13,9 +13,11 @@ export const decodeLoosely = (bytes: Uint8Array): string => legacyHookDecode(byt
 
 /** Throws UserError, which names `source` and the line. NUL is a sign of UTF-16 without a BOM. */
 export function decodeText(bytes: Uint8Array, source: string): string {
-  const text = decodeLoosely(bytes)
+  // A program that does not know of BOMs may have added a second one.
+  const text = decodeLoosely(bytes).replace(/^\uFEFF+/, '')
   const at = text.search(/[\0\uFFFD]/)
   if (at < 0) return text
   const line = text.slice(0, at).split(/\r\n?|\n/).length
-  throw new UserError(`line ${line} of ${source} is not UTF-8 text; save it as UTF-8`, 2)
+  const problem = `line ${line} of ${source} is not UTF-8 text, or has the character U+FFFD`
+  throw new UserError(`${problem}; save it as UTF-8, without that character`, 2)
 }

@@ -103,6 +103,7 @@ describe('cli/dev --secure', () => {
     const change = `user add carol --password-stdin ${access}`
     assert.match(run(change, Buffer.from('päss', 'latin1')).stderr, /standard input.*UTF-8/)
     assert.equal(run(change, Buffer.from('\uFEFFpäss\r\n', 'utf16le')).status, 0)
+    assert.equal(run(change, Buffer.from('päss\r')).status, 0)
     const login = 'username="carol" password="päss"'
     const properties = readFileSync(file, 'utf8').replace(/username=.*"/, login)
     writeFileSync(carol, `\uFEFF${properties}`, 'utf16le')

@@ -169,4 +169,23 @@ describe('chaos-tests/sim: foreign directories', () => {
       }),
     )
   })
+
+  it('does not start empty if the data is under a misread spelling of the path', async () => {
+    await withFiles({}, {}, (all) =>
+      all.onDisk(1, async (disk) => {
+        for (const [stored, configured] of [
+          ['/disks/cafÃ©', '/disks/café'],
+          ['/disks/Ã¼/cafÃ©/logs', '/disks/ü/café/logs'],
+          ['/disks/ö/cafÃ©', '/disks/ö/café'],
+        ] as const) {
+          const check = () => rejectForeignDirectories(disk, [configured])
+          check()
+          await write(disk, stored, { ...FORMATTED, 'quorum-state': 'vote' })
+          assert.throws(check, { name: 'UserError', message: new RegExp(stored) })
+          await write(disk, configured, { ...FORMATTED, 'quorum-state': 'vote' })
+          check()
+        }
+      }),
+    )
+  })
 })

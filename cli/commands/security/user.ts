@@ -117,7 +117,7 @@ async function add(
 }
 
 function givenPassword(): string {
-  const [password = ''] = decodeText(readFileSync(0), 'standard input').split(/\r?\n/)
+  const [password = ''] = decodeText(readFileSync(0), 'standard input').split(/\r*(?:\n|$)/)
   if (password !== '') return password
   throw new UserError('--password-stdin: the first line of standard input is empty', EXIT.usage)
 }

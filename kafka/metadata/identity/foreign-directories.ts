@@ -60,13 +60,15 @@ const RESERVED_NAME = /-\d+$|\.[0-9a-f]{32}-delete$|^(state|reserve)$/
 
 /**
  * Throws UserError if one of a node's directories belongs to another product, is inside such a
- * directory, or is new to Odradek and contains data that the node would mistake for its own.
+ * directory, or is new to Odradek and contains data that the node would mistake for its own. It
+ * also throws if a directory is new only because the encoding of its name has changed.
  */
 export function rejectForeignDirectories(disk: Disk, directories: readonly string[]): void {
   for (const directory of directories) {
     rejectForeignLocation(disk, directory, directories)
-    if (!disk.exists(directory) || disk.exists(`${directory}/${META_PROPERTIES}`)) continue
-    if (wasUsedByOdradek(disk, directory)) continue
+    if (disk.exists(`${directory}/${META_PROPERTIES}`)) continue
+    rejectRespelled(disk, directory)
+    if (!disk.exists(directory) || wasUsedByOdradek(disk, directory)) continue
     const found = disk.list(directory).find(({ name, isDirectory }) => {
       if (!isDirectory || !RESERVED_NAME.test(name) || name === METADATA_LOG) return false
       const path = `${directory}/${name}`
@@ -115,6 +117,18 @@ export function rejectForeignLocation(
     .find(({ name }) => name === PARTITION_METADATA || SEGMENT.test(name))
   if (file === undefined) return
   throw rejection(`${directory} is the directory of a partition (it contains ${file.name})`)
+}
+
+/** A UTF-8 file that is read as Latin-1 garbles the path, or the part of it that the file gives. */
+function rejectRespelled(disk: Disk, directory: string): void {
+  const stored = pathsUpFrom(directory)
+    .map((above) => above + Buffer.from(directory.slice(above.length)).toString('latin1'))
+    .find((path) => disk.exists(`${path}/${META_PROPERTIES}`))
+  if (stored === undefined) return
+  throw new UserError(
+    `${directory} has no data, but ${stored}, which is the same path in another encoding, has. ` +
+      `To keep that data, move it to ${directory}. To start empty, move it elsewhere`,
+  )
 }
 
 function rejection(reason: string): UserError {
