@@ -62,7 +62,7 @@ describe('cli/records/csv-lines', () => {
   ] as const) {
     it(`names the line of the row ${row}, after yielding those before it`, async () => {
       const file = Buffer.from(`a,b\r\n\r\n1,"x\r\ny"\r\n${row}\r\n5,6\r\n`, 'latin1')
-      const { rows, problem } = await read(file)
+      const { rows, problem } = await read(file, {}, 4)
       assert.equal(rows.length, 1)
       assert.match(problem, /^line 5: /)
       assert.match(problem, cause)
@@ -76,7 +76,7 @@ describe('cli/records/csv-lines', () => {
     ])
     assert.match((await read('a,a\n1,2')).problem, /two columns/)
     for (const file of ['Sales\na,b\n1,2', 'Sales,\na,b\n1,2', 'Sales\na;b\n1;2'])
-      assert.match((await read(file)).problem, /^line 2: .*title/)
+      assert.match((await read(file)).problem, /^line 1: .*line 2: .*title/)
   })
 
   it('loads the row numbers of pandas and R, unless a schema has no field for them', async () => {
@@ -103,7 +103,7 @@ describe('cli/records/csv-lines', () => {
 
   it('loads a single column whose header is indented with a tab', async () => {
     assert.deepEqual(await read('\tsku\ntea\n'), { rows: ['{"sku":"tea"}'], problem: '' })
-    assert.match((await read('\tsku\n0\ttea\n')).problem, /^line 2: .*--delimiter/)
+    assert.match((await read('\tsku\n0\ttea\n')).problem, /^line 1: .*line 2: .*--delimiter/)
     assert.deepEqual((await read('\ta\tb\n0\t1\t2\n')).rows, ['{"column1":"0","a":"1","b":"2"}'])
   })
 
@@ -123,7 +123,7 @@ describe('cli/records/csv-lines', () => {
           .join('\n')
         const { rows, problem } = await read(file, {}, size)
         assert.deepEqual(rows, [])
-        assert.match(problem, /^line 2: .*title/)
+        assert.match(problem, /^line 1: .*line 2: .*title/)
       }),
     )
   })
@@ -131,7 +131,7 @@ describe('cli/records/csv-lines', () => {
   it('asks for the name of a column of row labels that are text', async () => {
     const { rows, problem } = await read('"","mpg","cyl"\n"Mazda RX4",21,6\n')
     assert.deepEqual(rows, [])
-    assert.match(problem, /^line 2: column 1 .*name the column/)
+    assert.match(problem, /^line 1: .*line 2: column 1 .*name the column/)
   })
 
   it('names the first line that does not fit a title or a comment', () => {
@@ -145,9 +145,32 @@ describe('cli/records/csv-lines', () => {
         const file = `${above}\n${'\n'.repeat(blankCount)}a,b,c\n1,2,3\n`
         const { rows, problem } = await read(file, {}, size)
         assert.deepEqual(rows, [])
-        assert.match(problem, new RegExp(`^line ${2 + blankCount}: .*title or comments`))
+        assert.match(problem, new RegExp(`^line 1: .*line ${2 + blankCount}: .*title or comments`))
       }),
     )
+  })
+
+  it('yields no row of a title or comments of several lines, and blames the first', () => {
+    const form = fc.record({
+      above: fc.constantFrom('Sales N', 'Sales N,,', '# line N', '# by N, 2026'),
+      count: fc.integer({ min: 2, max: 40 }),
+      blankCount: fc.nat(2),
+    })
+    return fc.assert(
+      fc.property(form, async ({ above, count, blankCount }) => {
+        const lines = Array.from({ length: count }, (_, at) => above.replace('N', `${at}`))
+        const file = `${'\n'.repeat(blankCount)}${lines.join('\n')}\na,b,c\n1,2,3\n`
+        const { rows, problem } = await read(file)
+        assert.deepEqual(rows, [])
+        assert.match(problem, new RegExp(`^line ${1 + blankCount}: .*${1 + blankCount + count}: `))
+      }),
+    )
+  })
+
+  it('reports the columns, because a comment that fits the table is a valid header', async () => {
+    const messages: string[] = []
+    await read('# by Ann, 2026\nid,name\n1,a\n', { notify: (one) => messages.push(one) })
+    assert.match(messages.join(), /"# by Ann", "2026"/)
   })
 
   it('names the line of an invalid byte, wherever the chunks end', async () => {

@@ -22,6 +22,8 @@ const LINE_END = /\r\n?|\n/g
 /** The name of the column in which pandas and R number the rows. They leave it unnamed. */
 const ROW_NUMBERS = 'column1'
 const ABOVE_HEADER = 'remove any title or comments above the header'
+/** A title or a comment that is taken for the header shows within this many lines. */
+const TRIAL_LINES = 100
 const BLANK = Buffer.alloc(0)
 /** Takes the place of invalid text, because the parser ends a row only when more bytes follow. */
 const LOOKAHEAD = Buffer.from('????')
@@ -30,6 +32,9 @@ const PROBLEMS: Readonly<Record<string, string>> = {
   CSV_MAX_RECORD_SIZE: `a quote is not closed, or the row has more than ${ROW_BYTES_MAX} bytes`,
 }
 const STRAY_QUOTE = 'a cell has a stray quote; put the cell in quotes, and double those inside it'
+
+/** A row does not fit the header, which may therefore be a title or a comment. */
+class Misfit extends UserError {}
 
 /**
  * Works like `linesOf`. A line on which no row of data begins is blank, so that lines keep their
@@ -46,9 +51,10 @@ export async function* csvLinesOf(
     for await (const { rows, problem } of rowsOf(head, chunks, header, options.delimiter)) {
       for (const cells of rows) converter.add(cells)
       if (problem !== undefined) throw new UserError(problem)
-      yield converter.take()
+      if (converter.hasData) yield converter.take()
     }
-  } catch (error) {
+  } catch (thrown) {
+    const error = thrown instanceof Misfit ? converter.withdraw(thrown) : thrown
     yield converter.take()
     throw error
   } finally {
@@ -62,6 +68,8 @@ class RowConverter {
   #names: readonly string[] | undefined
   #isNumbered: boolean | undefined
   readonly #lines: Buffer[] = []
+  #linesAboveHeader = 0
+  #hasTaken = false
 
   constructor(options: CsvOptions) {
     this.#options = options
@@ -75,13 +83,32 @@ class RowConverter {
       this.#isNumbered ??=
         names[0] === '' && !names.includes(ROW_NUMBERS) && /^\d+$/.test(cells[0]!)
       line = jsonOf(names, this.#isNumbered, cells, this.#options)
-    } else if (!isEmpty) this.#names = namesOf(cells)
+    } else if (!isEmpty) {
+      this.#names = namesOf(cells)
+      this.#linesAboveHeader = this.#lines.length
+      this.#options.notify(
+        `the columns are ${this.#names.map((one) => JSON.stringify(one)).join(', ')}`,
+      )
+    }
     this.#lines.push(line)
     for (const _ of text.match(LINE_END) ?? []) this.#lines.push(BLANK)
   }
 
+  get hasData(): boolean {
+    return this.#isNumbered !== undefined
+  }
+
   take(): Buffer[] {
+    this.#hasTaken = true
     return this.#lines.splice(0)
+  }
+
+  /** Drops the rows that a doubtful header has named, unless some are sent, and blames its line. */
+  withdraw(misfit: Misfit): UserError {
+    const line = this.#lines.length + 1
+    if (this.#hasTaken || line > TRIAL_LINES) return misfit
+    this.#lines.length = this.#linesAboveHeader
+    return new UserError(`the header does not fit line ${line}: ${misfit.message}`)
   }
 }
 
@@ -169,10 +196,10 @@ function jsonOf(
 ): Buffer {
   if (cells.length < names.length) {
     const problem = `the row has only ${cells.length} of the header's ${names.length} columns`
-    throw new UserError(`${problem}; complete it, or ${ABOVE_HEADER}`)
+    throw new Misfit(`${problem}; complete it, or ${ABOVE_HEADER}`)
   }
   if (names.length === 1 && options.delimiter === undefined && /[;\t|]/.test(cells[0]!)) {
-    throw new UserError(`the header has one column; ${ABOVE_HEADER}, or pass --delimiter`)
+    throw new Misfit(`the header has one column; ${ABOVE_HEADER}, or pass --delimiter`)
   }
   if (names.length > 1 && names.every((name, at) => cells[at]!.trim() === name)) {
     throw new UserError('the row repeats the header; remove it, or send each file separately')
@@ -185,7 +212,7 @@ function jsonOf(
     if (!name && cell.trim() === '') return []
     if (!name) {
       const advice = `name the column, ${ABOVE_HEADER}, or quote cells that contain the delimiter`
-      throw new UserError(`column ${at + 1} has a value, but no name in the header; ${advice}`)
+      throw new Misfit(`column ${at + 1} has a value, but no name in the header; ${advice}`)
     }
     const text = cell.replace(LINE_END, '\n')
     const json = text === options.nullMarker ? 'null' : jsonOfText(text, fields?.get(name))

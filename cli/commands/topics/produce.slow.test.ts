@@ -60,7 +60,7 @@ describe('cli/commands/topics/produce and consume', () => {
       file,
     )
     assert.equal(code, 1)
-    assert.match(err, /^odradek: line 4: .*sent 2 records/)
+    assert.match(err, /^the columns are "id", "at"\nodradek: line 4: .*sent 2 records/)
     const { key, value, timestamp } = JSON.parse(String(await read('rows -o json -n 1')))
     assert.deepEqual(
       [key, value, timestamp],
