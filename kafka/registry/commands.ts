@@ -95,7 +95,7 @@ export function decide(state: RegistryState, command: Command, limits: Limits): 
   return { records: [{ key: ['config', subject], value }], outcome: { versions: [] } }
 }
 
-const notPermitted = (message: string) => new RegistryError(NOT_PERMITTED, message)
+export const notPermitted = (message: string) => new RegistryError(NOT_PERMITTED, message)
 
 /** A subject without versions can have a config and a mode too, so nothing else bounds those. */
 function addsSetting(state: RegistryState, command: Command): boolean {

@@ -18,13 +18,13 @@ export interface SchemaBody {
   readonly metadata?: Metadata | undefined
   /** Only other registries have rules. */
   readonly ruleSet?: Readonly<Record<string, unknown>> | null | undefined
+  readonly guid?: string | undefined
 }
 
 export interface VersionBody extends SchemaBody {
   readonly subject: string
   readonly version: number
   readonly id: number
-  readonly guid?: string | undefined
   /** When it was registered, in milliseconds since 1970. */
   readonly ts?: number | undefined
   readonly deleted?: boolean | undefined

@@ -169,6 +169,31 @@ describe('cli/commands/topics/schema-import', () => {
     await assert.rejects(invalid, /"guid" must be a UUID/)
   })
 
+  it('reports a GUID that it cannot keep, instead of replacing it', async () => {
+    const [source, target] = [new RestClient(from), new RestClient(to)]
+    const usual = (await target.version('Usual', 1))!
+    const unknown = '00000000-0000-0000-0000-000000000001'
+    await source.register('Twin', { schema: usual.schema, metadata: usual.metadata! })
+    await source.register('Taker', fixed('Taker'))
+    for (const [subject, guid] of [
+      ['Twin', unknown],
+      ['Taker', usual.guid],
+    ] as const) {
+      const path = `/subjects/${subject}/versions`
+      const changed: Transport = async (request) => {
+        const body = await from(request)
+        return request.path.startsWith(`${path}/1`) ? { ...(body as object), guid } : body
+      }
+      await assert.rejects(planImport(new RestClient(changed), target), /nothing was imp.*GUID/s)
+      await setImportMode(target, true)
+      const body = { ...(await source.version(subject, 1))!, guid }
+      await assert.rejects(target.call('POST', path, body), /GUID/)
+      await setImportMode(target, false)
+    }
+    assert.match(await importRegistry(source, target), /^imported 2 versions;/)
+    assert.match(await importRegistry(source, target), /^imported 0 versions;/)
+  })
+
   // Each role carries over the differences of the one before it.
   const offered = ['added', 'addedPart']
   const restored = [...offered, 'restored', 'restoredPart']

@@ -5,6 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { forEachConcurrently } from '../../../base/concurrency.ts'
 import { messageOf, UserError } from '../../../base/errors.ts'
+import { counted } from '../../../base/units.ts'
 import { analyze } from '../../../kafka/registry/analysis.ts'
 import { guidOf, hashOf } from '../../../kafka/registry/identity.ts'
 import { configIn, subjectIn, submissionIn } from '../../../kafka/registry/rest/input.ts'
@@ -77,6 +78,10 @@ class Conflict extends UserError {}
 
 const nameOf = ({ subject, version }: Omit<Reference, 'name'>) =>
   `version ${version} of subject ${subject}`
+
+/** A registry computes the usual GUID itself, and may reject a field that it does not know. */
+const unusualGuidOf = (version: VersionBody) =>
+  version.guid === guidOf(submissionIn(version)) ? undefined : version.guid
 
 const actionOf = ({ verb = 'import', what }: Step) => `${verb} ${what}`
 
@@ -338,6 +343,14 @@ class Planner {
     const existing = await target.version(subject, version)
     if (existing && existing.id !== id)
       throw new Conflict(`it has ID ${id}, but ID ${existing.id} ${this.where}`)
+    const guid = existing ? undefined : unusualGuidOf(given)
+    if (guid !== undefined) {
+      if ((stored?.guid ?? guid) !== guid)
+        throw new Conflict(`its ID ${id} has the GUID ${stored!.guid} ${this.where}, not ${guid}`)
+      const holder = await optional<SchemaBody>(target, `/schemas/guids/${guid}`)
+      if (holder && (await this.#hashOf(target, holder)) !== hash)
+        throw new Conflict(`its GUID ${guid} has been given to another schema ${this.where}`)
+    }
     this.#accepted.set(given, existing !== undefined)
   }
 
@@ -357,8 +370,7 @@ class Planner {
       const mode = (await modeOf(target, subject)) ?? 'IMPORT'
       if (mode !== 'IMPORT' && mode !== (await modeOf(target)))
         throw new UserError(`the subject has the mode ${mode} ${this.where}`)
-      // A registry computes the usual GUID itself, and may reject a field that it does not know.
-      const guid = given.guid === guidOf(submissionIn(given)) ? undefined : given.guid
+      const guid = unusualGuidOf(given)
       this.steps.push({
         verb: exists ? 'restore' : 'import',
         what,
@@ -488,7 +500,8 @@ export async function planImport(
       const isUnchanged = options.isIncremental && steps.every((step) => step.isRedundant)
       if (isUnchanged || steps.length === 0) await setImportMode(target, staysInImportMode)
       else await perform(target, planner, staysInImportMode)
-      return `imported ${versions.size} versions of ${live.size} subjects`
+      const added = counted(steps.filter(({ verb }) => verb !== undefined).length, 'version')
+      return `imported ${added}; checked ${versions.size} in ${counted(live.size, 'subject')}`
     },
   }
 }

@@ -28,7 +28,7 @@ describe('cli/commands/topics/schema', () => {
     try {
       const [from, to] = [old.schemaRegistryUrl, cluster.schemaRegistryUrl]
       await run(from, 'schema', 'register', 't-value', fileOf('long'))
-      assert.match((await run(to, 'schema', 'import', from))[1], /imported 1 versions/)
+      assert.match((await run(to, 'schema', 'import', from))[1], /imported 1 version;/)
       const [code, reasons] = await run(to, 'schema', 'check', 't-value', fileOf('int'))
       assert.deepEqual([code, reasons.split(':')[0]], [1, 'TYPE_MISMATCH at O.n'])
       const shared = ['t', '--schema', '-b', cluster.bootstrap]

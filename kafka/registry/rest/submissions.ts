@@ -9,11 +9,11 @@ import {
   type VersionBody,
 } from '../../../libraries/schemas/rest-types.ts'
 import { IMPORTED_BYTES_MAX, type SchemaSource } from '../../../libraries/schemas/schema.ts'
-import { basisOf, expectModeFor } from '../commands.ts'
+import { basisOf, expectModeFor, notPermitted } from '../commands.ts'
 import { guidOf, hashOf } from '../identity.ts'
 import { expectWritable, LATEST, versionsIn } from '../lookups.ts'
 import { GLOBAL, type Schema } from '../records.ts'
-import type { RegistryState, Version } from '../state.ts'
+import { hasMetadata, type RegistryState, type Version } from '../state.ts'
 import { type Input, type Submission, submissionIn } from './input.ts'
 import {
   analyzed,
@@ -160,6 +160,20 @@ async function problemsOf(
   return []
 }
 
+/** Records may name a schema by the GUID that it has in its source. */
+function expectGuidKept(state: RegistryState, id: number, schema: Schema): void {
+  const { guid, hash, metadata } = schema
+  const stored = state.schema(id)
+  if (stored !== undefined) {
+    if (state.resolveGuid(guid).includes(id)) return
+    throw notPermitted(`ID ${id} already has the GUID ${stored.guid}, so it cannot have ${guid}`)
+  }
+  const isSame = (one: number) =>
+    state.hashOf(one) === hash && hasMetadata(state.schema(one)!, metadata)
+  if (state.idsWithGuid(guid).every(isSame)) return
+  throw notPermitted(`The GUID ${guid} has been given to another schema`)
+}
+
 export async function register(session: Session, input: Input): Promise<VersionBody> {
   const { registry } = session
   const { subject } = input
@@ -177,6 +191,7 @@ export async function register(session: Session, input: Input): Promise<VersionB
     const before = targets()
     const { schema, source, isNormalized } = await identify(session, state, input, submission)
     if (state !== registry.state || targets() !== before) continue
+    if (submission.guid !== undefined) expectGuidKept(state, id!, schema)
     const existing = state.find(subject, { ...schema, isNormalized })
     const isRepeated = (id ?? existing?.id) === existing?.id && version === undefined
     if (existing !== undefined && isRepeated)
