@@ -45,8 +45,8 @@ const TOKEN = /^[\w.~+/-]+=*$/
 /** The `error` of a response (RFC 6749, 5.2). */
 const ERROR_CODE = /^[\w .-]{1,64}$/
 const CHECK_CREDENTIALS =
-  'check the client ID and the secret, and whether the endpoint needs them URL-encoded ' +
-  '(sasl.oauthbearer.header.urlencode=true)'
+  'check the client ID and the secret, and that sasl.oauthbearer.header.urlencode is true if the ' +
+  'endpoint expects them URL-encoded, and false otherwise'
 
 /** Returns a function that yields a current token, or rejects with `TokenSourceError`. */
 export function tokenSupplier(source: TokenSource, deps: TokenSourceDeps): () => Promise<string> {

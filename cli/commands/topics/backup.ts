@@ -72,7 +72,11 @@ function checked(id: string | undefined): string | undefined {
 
 const timeText = (ms: number) => `${new Date(ms).toISOString().slice(0, 19)}Z`
 
-function progressPrinter({ clock }: Cluster, verb: string): (progress: BackupProgress) => void {
+function progressPrinter(
+  { clock }: Cluster,
+  verb: string,
+  untilSized?: string,
+): (progress: BackupProgress) => void {
   const startedMs = clock.monotonicMs()
   let reportAtMs = startedMs
   return ({ doneBytes, totalBytes, obstacle }) => {
@@ -80,7 +84,8 @@ function progressPrinter({ clock }: Cluster, verb: string): (progress: BackupPro
     if (atMs < reportAtMs) return
     reportAtMs = atMs + Math.min(REPORT_MS_MAX, Math.max(REPORT_MS_MIN, (atMs - startedMs) / 10))
     const retrying = obstacle === null ? '' : `; retrying: ${obstacle}`
-    printStatus(`${verb} ${bytesText(doneBytes)} of ${bytesText(totalBytes)}${retrying}`)
+    const done = `${verb} ${bytesText(doneBytes)} of ${bytesText(totalBytes)}`
+    printStatus(`${totalBytes === 0 ? (untilSized ?? done) : done}${retrying}`)
   }
 }
 
@@ -184,7 +189,7 @@ function printTopics({ topics }: RestorePlan, format: Format): void {
 }
 
 async function verify(cluster: Cluster, format: Format, id: string | undefined): Promise<void> {
-  const onProgress = progressPrinter(cluster, 'verified')
+  const onProgress = progressPrinter(cluster, 'verified', 'waiting for the object store')
   const result = await verifyBackup(remoteRequests(cluster), { id, onProgress })
   const { backup, verifiedBytes, problemCount, problems } = result
   const intact = `backup ${backup.id} is intact: ${bytesText(verifiedBytes)} verified`
