@@ -104,6 +104,7 @@ export function clusterApi(
     ...MIRROR_HANDLERS,
     exportRecords: exportHandler(reader),
     tail: tailHandler(reader),
+    tailByPost: tailHandler(reader),
     recordStory: storyHandler(reader),
     produce: (request, context) => produceHandler(request, context, decoder),
     ...overviewHandlers(rates),

@@ -80,3 +80,8 @@ export type Change = Infer<typeof Change>
 
 export const TopicPartition = named('TopicPartition', { topic: text(), partition: int() })
 export type TopicPartition = Infer<typeof TopicPartition>
+
+export const REBALANCE_TASK = 'rebalance'
+
+/** Ends the message of `INVALID_FILTER`. The console names its own controls instead. */
+export const TEXT_ADVICE = 'use text instead of filter'

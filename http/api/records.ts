@@ -79,7 +79,7 @@ export const DECODERS = { keyDecoder: optional(Decoder), valueDecoder: optional(
 /** The request fields that select records, wherever reading starts. */
 export const SELECTION = {
   topic: topicName,
-  partitions: optional(list(partitionIndex, 'The default is all partitions.')),
+  partitions: optional(list(partitionIndex, 'The default is all partitions.', 100_000)),
   filter: optional(text('An expression, such as `value.amount > 100`.', 1024)),
   text: optional(text('Plain text to search for, instead of a `filter`.', 1024)),
   isolation: optional(oneOf(['read_committed', 'read_uncommitted'], 'The default is the first.')),

@@ -439,6 +439,24 @@ const TOPIC_ROUTES = {
   },
 } as const
 
+const TAIL = {
+  method: 'GET',
+  path: 'cluster/topics/{topic}/tail',
+  summary: 'Stream new records as they arrive',
+  needs: ['records'],
+  request: object({ ...SELECTION, cursor: optional(text('From the last `position` event.')) }),
+  events: {
+    ready: NOTHING,
+    position: object({ cursor: text('Resumes the tail, which may repeat the last records.') }),
+    records: list(TopicRecord),
+    unavailable: object({
+      partitions: list(int(), 'The partitions that cannot be read now. Sent when they change.'),
+    }),
+    unexamined: object({ records: int('More records that the filter could not examine.') }),
+    skipped: object({ offsets: int64('How far the tail skipped ahead after falling behind.') }),
+  },
+} as const
+
 const RECORD_ROUTES = {
   records: {
     method: 'GET',
@@ -456,22 +474,11 @@ const RECORD_ROUTES = {
     request: object({ ...SELECTION, ...START, limit: RECORD_LIMIT }),
     events: { records: list(TopicRecord), progress: ScanProgress, end: ScanEnd },
   },
-  tail: {
-    method: 'GET',
-    path: 'cluster/topics/{topic}/tail',
-    summary: 'Stream new records as they arrive',
-    needs: ['records'],
-    request: object({ ...SELECTION, cursor: optional(text('From the last `position` event.')) }),
-    events: {
-      ready: NOTHING,
-      position: object({ cursor: text('Resumes the tail, which may repeat the last records.') }),
-      records: list(TopicRecord),
-      unavailable: object({
-        partitions: list(int(), 'The partitions that cannot be read now. Sent when they change.'),
-      }),
-      unexamined: object({ records: int('More records that the filter could not examine.') }),
-      skipped: object({ offsets: int64('How far the tail skipped ahead after falling behind.') }),
-    },
+  tail: TAIL,
+  tailByPost: {
+    ...TAIL,
+    method: 'POST',
+    summary: 'Stream new records, from a cursor that may be too long for a URL',
   },
   exportRecords: {
     method: 'GET',

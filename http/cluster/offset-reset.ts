@@ -175,7 +175,10 @@ function summaryOf(group: string, steps: readonly ResetStep[]): string {
   ]
   const effect = effects.length === 0 ? '' : `, so that it ${effects.join(' and ')}`
   const { length } = steps.filter(({ current }) => current === null)
-  const unknown = length === 0 ? '' : ` It has no offset yet in ${length} of them.`
+  const unknown =
+    length === 0 || effect === ''
+      ? ''
+      : ` That does not count ${counted(length, 'partition')} without a committed offset.`
   return `Reset group ${group} in ${counted(steps.length, 'partition')}${effect}.${unknown}`
 }
 

@@ -10,7 +10,7 @@ import type {
 import * as admin from '../../libraries/client/admin/rebalance.ts'
 import type { AdminRequests } from '../../libraries/client/admin/requests.ts'
 import type { RebalancePlan } from '../api/cluster.ts'
-import type { Task } from '../api/common.ts'
+import { REBALANCE_TASK, type Task } from '../api/common.ts'
 import { expectPermission, HttpError, invalidRequest, planOutdated } from '../server/errors.ts'
 import type { Handlers } from '../server/handlers.ts'
 import { adminRequests } from './admin-requests.ts'
@@ -52,8 +52,6 @@ function asConflict(error: unknown): never {
   if (!(error instanceof UserError)) throw error
   throw new HttpError(409, 'CANNOT_REBALANCE', `Cannot rebalance: ${error.message}`)
 }
-
-export const REBALANCE_TASK = 'rebalance'
 
 /** As with `odradek cluster rebalance --throttle`, a limit applies to a rebalance in progress. */
 async function planOf(

@@ -1,10 +1,10 @@
 /** Reports the outcome of a change that continues after its response. */
-import type { Task } from '../api/common.ts'
+import { REBALANCE_TASK, type Task } from '../api/common.ts'
 import type { RequestOf } from '../api/routes.ts'
 import { expectPermission, HttpError } from '../server/errors.ts'
 import type { ApiContext } from '../server/handlers.ts'
 import { BACKUP_TASK, backupTask } from './backups.ts'
-import { REBALANCE_TASK, rebalanceTask } from './rebalancing.ts'
+import { rebalanceTask } from './rebalancing.ts'
 
 export function describeTask({ task }: RequestOf<'task'>, { cluster }: ApiContext): Promise<Task> {
   expectPermission(cluster.permissions, 'alter', 'cluster')

@@ -85,9 +85,12 @@ export function parseNumber(text: string): number | undefined {
   return /^-?(\d+\.?\d*|\.\d+)$/.test(plain) ? Number(plain) : Number.NaN
 }
 
+/** Like `parseNumber`, but `1.000` is not a number, because it may mean 1 or 1,000. */
+export const parseInteger = (text: string): number | undefined =>
+  text.includes('.') ? Number.NaN : parseNumber(text)
+
 const FIELD_LABELS: Readonly<Record<string, string>> = {
   partitionCount: 'the number of partitions',
-  throttleBytesPerSecond: 'the limit in bytes per second',
   timestampMs: 'the time',
   toMs: 'the time',
 }

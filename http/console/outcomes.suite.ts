@@ -5,6 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
+import { pauseQueue } from '../../libraries/client/admin/queues.ts'
+import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { ApiClient } from '../testing/api-client.ts'
 import { type ApiCluster, startApiCluster } from '../testing/api-cluster.ts'
 import { startQueues } from '../testing/failed-queues.ts'
@@ -100,12 +102,20 @@ describe('console: outcomes', () => {
       await tab.press('Replay')
       await tab.sees('Done: Replayed 100 jobs.')
       await press('dlq.mails', 'Replay all')
-      await tab.sees(/odradek queue replay mails .*--before=0:150/)
+      await tab.sees(/odradek queue replay mails .*--before=0:250/)
       await tab.assertAccessible()
       await tab.press('Replay')
       await tab.sees('Done: Replayed 150 jobs.')
       assert.deepEqual(await queues.valuesFrom('mails', 250), numbers(250))
-      await api.call('pauseQueue', { group, isPaused: true })
+      await pauseQueue(remoteRequests(cluster.client()), { queue: 'sms', group }, true)
+      await tab.visit('queues')
+      await tab.seesRow('workers', '1 of 2 queues paused: sms')
+      await tab.visit('groups/workers')
+      await tab.page.getByRole('button', { name: 'Resume' }).waitFor()
+      await tab.press('Pause')
+      await tab.sees('Stop delivering the jobs of mails, sms.')
+      await tab.press('Pause')
+      await tab.sees('Done: Stop delivering')
       await tab.visit('queues')
       await tab.seesRow('workers', 'Paused')
       await tab.visit('groups/workers/failed')
@@ -205,6 +215,7 @@ describe('console: outcomes', () => {
       await tab.press('Export')
       await tab.press('Download')
       await tab.sees('The export failed, and no file was saved.')
+      await tab.sees('choose Plain text instead of Expression')
     })
 
     test('finds the matches that arrive while the tab of a tail is hidden', async () => {
@@ -262,6 +273,7 @@ describe('console: outcomes', () => {
           await own.choose('Value encoding', 'schema')
           await own.fill('Value', '{"cents": 120}')
           await own.sees('Produce a value of 7 bytes')
+          await own.sees('A command is shown only for')
           await own.press('Produce')
           await own.seesRow('"cents"', '120')
           await own.search('filter', 'value.cents > 100')
@@ -308,6 +320,18 @@ describe('console: outcomes', () => {
         await shop.producer.send({ topic: 'skewed', messages })
       }
       await tab.visit('nodes')
+      await tab.press('Rebalance')
+      await tab.fill('Limit for each node, in MB/s', '0,5')
+      await tab.sees('Enter a number from 0.001')
+      await tab.fill('Limit for each node, in MB/s', '0.01')
+      await tab.sees('--throttle')
+      await tab.press('Start')
+      await tab.press('Cancel the rebalance')
+      await tab.press('Cancel the moves')
+      await tab.sees('Done: Cancel')
+      // The tab would report the end of the rebalance at its next poll.
+      await tab.page.waitForTimeout(3000)
+      assert.doesNotMatch(await tab.textOf('.toasts'), /Ended/)
       for (const [limit, summary] of [
         ['0.01', 'Move the replicas or the leader'],
         ['1,000', 'Limit the rebalance in progress to 1000 MB/s'],
@@ -362,9 +386,9 @@ describe('console: outcomes', () => {
       await until('it has ended', async () => !(await kinds()).includes('backup-failed'))
     })
 
-    test('resumes a tail after its node has restarted', async () => {
+    test('resumes a tail of many partitions after its node has restarted', async () => {
       tab.expect(/net::ERR_|status of 5/)
-      await shop.createTopic('events', 4)
+      await shop.createTopic('events', 320)
       await tab.visit('topics/events?tail=true&text=needle')
       await tab.sees('Tailing.')
       await inject(1, 'kill')

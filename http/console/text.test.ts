@@ -10,6 +10,7 @@ import {
   count,
   dateTime,
   duration,
+  parseInteger,
   parseNumber,
   UNKNOWN,
   visible,
@@ -73,6 +74,7 @@ describe('console: forms', () => {
     )
     const texts = ['0.5', '1 000', '', '0,5', '0,500', '1,00', '1e3', '0x10']
     assert.deepEqual(texts.map(parseNumber), [0.5, 1000, undefined, NaN, NaN, NaN, NaN, NaN])
+    assert.deepEqual(['1,000', '1.000'].map(parseInteger), [1000, NaN])
   })
 
   it("replaces the API's field names, but not commands", () => {

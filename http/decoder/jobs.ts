@@ -93,17 +93,22 @@ export interface Match {
   readonly shown?: TopicRecord
   /** Set if the form is `raw`. */
   readonly raw?: LogRecord
+  /** How much its job had scanned before this record. */
+  readonly scannedBefore: Scanned
 }
 
-export interface JobResult {
+export interface Scanned {
+  readonly scannedRecords: number
+  readonly scannedBytes: number
+}
+
+export interface JobResult extends Scanned {
   /** In the order of the scan. */
   readonly matches: readonly Match[]
   /** The boundary between the scanned offsets and the rest. A job may stop before its end. */
   readonly reachedOffset: number
   /** The timestamp of the last scanned record, or undefined if there was none. */
   readonly reachedTimestampMs: number | undefined
-  readonly scannedRecords: number
-  readonly scannedBytes: number
   /** The records that the filter could not examine, in the order of the scan. */
   readonly unexaminedOffsets: readonly number[]
   /** Why the first of them could not be examined. */

@@ -117,17 +117,20 @@ async function scan(job: Job, schemas: Schemas, judge?: Predicate): Promise<JobR
     let value = readValue(record)
     if (value instanceof Promise) value = await value
     const candidate = { partition: job.partition, record, key, value }
-    scannedRecords++
-    scannedBytes += sizeOf(record)
     reachedTimestampMs = record.timestampMs
     const verdict = judge?.(candidate) ?? { kind: 'match' }
     if (verdict.kind === 'match') {
-      matches.push(matchOf(candidate, job, verdict.excerpt))
+      matches.push({
+        ...matchOf(candidate, job, verdict.excerpt),
+        scannedBefore: { scannedRecords, scannedBytes },
+      })
       resultBytes += matches.at(-1)!.sizeBytes
     } else if (verdict.kind === 'unknown') {
       unexaminedOffsets.push(record.offset)
       unexaminedReason ??= verdict.reason
     }
+    scannedRecords++
+    scannedBytes += sizeOf(record)
     const isFull = matches.length >= job.matchesMax || resultBytes > RESULT_BYTES_MAX
     if (isFull || performance.now() > stopAtMs) {
       reachedOffset = job.isBackward ? record.offset : record.offset + 1
@@ -144,7 +147,11 @@ function sizeOf({ key, value, headers }: LogRecord): number {
   return sizeBytes
 }
 
-function matchOf(candidate: Candidate, job: Job, excerptOf?: () => Excerpt): Match {
+function matchOf(
+  candidate: Candidate,
+  job: Job,
+  excerptOf?: () => Excerpt,
+): Omit<Match, 'scannedBefore'> {
   const { partition, record } = candidate
   const { form, topic, payloadBytesMax = Number.POSITIVE_INFINITY } = job
   const position = { partition, offset: record.offset, timestampMs: record.timestampMs }

@@ -19,6 +19,16 @@ export interface Cursor {
   readonly unresolved: readonly number[]
 }
 
+/** Returns a cursor that holds its own state, however long it is. */
+export function cursorText({ topicId, ranges, unresolved }: Cursor): string {
+  const parts = [
+    ...ranges.map(({ partition, fromOffset, toOffset }) => [partition, fromOffset, toOffset]),
+    ...unresolved.map((partition) => [partition]),
+  ]
+  const encoded = parts.map((numbers) => numbers.map((one) => one.toString(36)).join('-'))
+  return [topicId, ...encoded].join('.')
+}
+
 export class Cursors {
   readonly #random: Pick<Random, 'bytes'>
   readonly #stored = new Map<string, string>()
@@ -34,14 +44,9 @@ export class Cursors {
   }
 
   /** Returns null if nothing is left. */
-  encode({ topicId, ranges, unresolved }: Cursor, account: string): string | null {
-    const parts = [
-      ...ranges.map(({ partition, fromOffset, toOffset }) => [partition, fromOffset, toOffset]),
-      ...unresolved.map((partition) => [partition]),
-    ]
-    if (parts.length === 0) return null
-    const encoded = parts.map((numbers) => numbers.map((one) => one.toString(36)).join('-'))
-    const text = [topicId, ...encoded].join('.')
+  encode(cursor: Cursor, account: string): string | null {
+    if (cursor.ranges.length + cursor.unresolved.length === 0) return null
+    const text = cursorText(cursor)
     if (text.length <= INLINE_LENGTH_MAX) return text
     const id = STORED_PREFIX + this.#random.bytes(ID_BYTES).toString('base64url')
     this.#shares.take(account, () => this.#stored.delete(id), text.length)

@@ -5,7 +5,7 @@ import type { UnexaminedRecord } from '../api/records.ts'
 import { lookUpOffsets } from '../cluster/admin-requests.ts'
 import type { UserCluster } from '../cluster/user-cluster.ts'
 import type { Work } from '../decoder/decoder-pool.ts'
-import type { Fetched, JobResult, Match, View } from '../decoder/jobs.ts'
+import type { Fetched, JobResult, Match, Scanned, View } from '../decoder/jobs.ts'
 import { HttpError, kafkaError } from '../server/errors.ts'
 import { fetchBatches } from './fetching.ts'
 
@@ -59,6 +59,9 @@ export class PartitionScan {
   /** The unexamined offsets that are part of `rest`. The request that continues counts those. */
   #pendingUnexamined: number[] = []
   #unexaminedCount = 0
+  /** The totals of all steps but the last, and that step's own. */
+  readonly #scannedEarlier = { scannedRecords: 0, scannedBytes: 0 }
+  #scannedLast: Scanned = { scannedRecords: 0, scannedBytes: 0 }
   #firstUnexamined: UnexaminedRecord | undefined
 
   constructor(context: ScanContext, range: OffsetRange, expectedMatches: number) {
@@ -83,6 +86,13 @@ export class PartitionScan {
     return this.#context.isBackward
       ? { ...range, toOffset: next + 1 }
       : { ...range, fromOffset: next }
+  }
+
+  /** Leaves out the records that are part of `rest`. The request that continues counts those. */
+  scanned(field: keyof Scanned): number {
+    return (
+      this.#scannedEarlier[field] + (this.matches[0]?.scannedBefore ?? this.#scannedLast)[field]
+    )
   }
 
   /** The covered records that the filter could not examine. */
@@ -129,6 +139,9 @@ export class PartitionScan {
     if (isBackward) this.#toOffset = result.reachedOffset
     else this.#fromOffset = result.reachedOffset
     this.matches.push(...result.matches)
+    this.#scannedEarlier.scannedRecords += this.#scannedLast.scannedRecords
+    this.#scannedEarlier.scannedBytes += this.#scannedLast.scannedBytes
+    this.#scannedLast = { scannedRecords: result.scannedRecords, scannedBytes: result.scannedBytes }
     const { unexaminedOffsets, unexaminedReason: reason } = result
     if (reason !== undefined) {
       this.#firstUnexamined ??= { partition, offset: String(unexaminedOffsets[0]), reason }

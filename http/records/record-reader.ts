@@ -1,6 +1,7 @@
 /** Reads records for the routes: a page, a search or an export, and single records. */
 import type { Random } from '../../base/random.ts'
 import { partitionForKey } from '../../libraries/client/partitioner.ts'
+import { TEXT_ADVICE } from '../api/common.ts'
 import type { ScanEnd, ScanProgress } from '../api/records.ts'
 import { settled } from '../cluster/retries.ts'
 import type { DecoderPool } from '../decoder/decoder-pool.ts'
@@ -86,7 +87,7 @@ export class RecordReader {
       parseFilter(filter, isText)
     } catch (error) {
       if (!(error instanceof FilterError)) throw error
-      const message = `${error.message}; to search for plain text, use text instead of filter`
+      const message = `${error.message}; to search for plain text, ${TEXT_ADVICE}`
       throw new HttpError(400, 'INVALID_FILTER', message, { column: error.column })
     }
     const view = {

@@ -84,6 +84,25 @@ describe('http/records', () => {
     assert.deepEqual(numbers(filtered).sort(), expected.sort())
   })
 
+  it('counts each record as scanned once over all pages of a search', async () => {
+    const sizes = new Set<number>()
+    for (const from of ['oldest', 'newest'] as const) {
+      for (const limit of [3, 17, 1000]) {
+        let [records, bytes] = [0, 0]
+        for (let cursor: string | null | undefined; cursor !== null;) {
+          const request = { topic: 'orders', text: 'u-17', from, limit, cursor }
+          const { end }: { end: ScanEnd } = await api.call('records', request)
+          records += end.scannedRecords
+          bytes += end.scannedBytes
+          cursor = end.cursor
+        }
+        assert.equal(records, COUNT)
+        sizes.add(bytes)
+      }
+    }
+    assert.equal(sizes.size, 1)
+  })
+
   it('keeps the time order when each page ends at its budget', async () => {
     const decoder = new DecoderPool({ clock, logger: SILENT, directory: null })
     const deps = { node: cluster.nodes[0]!.node, clock, throttles: new Map() }

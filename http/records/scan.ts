@@ -35,7 +35,7 @@ export class Scan {
   readonly #plan: ScanPlan
   readonly #partitions: readonly PartitionScan[]
   readonly #startedMs: number
-  #scannedRecords = 0
+  /** Includes what was read ahead, unlike the reported progress. */
   #scannedBytes = 0
   #delivered = 0
   #deliveredBytes = 0
@@ -59,8 +59,8 @@ export class Scan {
     const totalOffsets = this.#partitions.reduce((sum, { whole }) => sum + sizeOf(whole), 0)
     const leftOffsets = this.#partitions.reduce((sum, { rest }) => sum + sizeOf(rest), 0)
     return {
-      scannedRecords: this.#scannedRecords,
-      scannedBytes: this.#scannedBytes,
+      scannedRecords: this.#partitions.reduce((sum, one) => sum + one.scanned('scannedRecords'), 0),
+      scannedBytes: this.#partitions.reduce((sum, one) => sum + one.scanned('scannedBytes'), 0),
       matches: this.#delivered,
       unexaminedRecords: this.#partitions.reduce((sum, one) => sum + one.unexamined.count, 0),
       totalOffsets: String(totalOffsets),
@@ -110,7 +110,6 @@ export class Scan {
 
   async #advance(partition: PartitionScan): Promise<void> {
     const result = await partition.advance()
-    this.#scannedRecords += result?.scannedRecords ?? 0
     this.#scannedBytes += result?.scannedBytes ?? 0
     for (const { sizeBytes } of result?.matches ?? []) this.#bufferedBytes += sizeBytes
   }

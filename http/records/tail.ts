@@ -7,6 +7,7 @@ import { lookUpOffsets } from '../cluster/admin-requests.ts'
 import { HttpError } from '../server/errors.ts'
 import type { Handler } from '../server/handlers.ts'
 import { shownRecords } from './browse.ts'
+import { cursorText } from './cursors.ts'
 import type { OffsetRange } from './partition-scan.ts'
 import { partitionsOf } from './ranges.ts'
 import type { RecordReader } from './record-reader.ts'
@@ -42,14 +43,10 @@ export function tailHandler(reader: RecordReader): Handler<'tail'> {
       const ranges = [...positions].map(([partition, at]) => ({
         partition,
         fromOffset: at,
-        toOffset: at,
+        toOffset: 0,
       }))
       const unresolved = partitions.filter((one) => atEnd.has(one) && !positions.has(one))
-      const cursor = reader.cursors.encode(
-        { topicId: first.id, ranges, unresolved },
-        apiContext.account,
-      )
-      await send('position', { cursor: cursor! })
+      await send('position', { cursor: cursorText({ topicId: first.id, ranges, unresolved }) })
     }
     let reported: readonly number[] = []
     for (let round = 0; ; round++) {

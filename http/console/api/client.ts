@@ -1,5 +1,5 @@
 /** Calls the routes of `/api/v1`, with the types of the route table. */
-import { type ApiError, REQUEST_HEADER } from '../../api/common.ts'
+import { type ApiError, REQUEST_HEADER, TEXT_ADVICE } from '../../api/common.ts'
 import {
   API_PREFIX,
   type EventsOf,
@@ -22,7 +22,11 @@ export class RequestError extends Error {
   readonly column: number | undefined
 
   constructor(status: number, { error, code, column }: ApiError) {
-    super(code === 'INVALID_REQUEST' ? withoutFieldNames(error) : error)
+    super(
+      code === 'INVALID_REQUEST'
+        ? withoutFieldNames(error)
+        : error.replace(TEXT_ADVICE, 'choose Plain text instead of Expression'),
+    )
     this.status = status
     this.code = code
     this.column = column

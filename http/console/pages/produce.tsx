@@ -6,12 +6,16 @@ import type { NewPayload, Payload, TopicRecord } from '../../api/records.ts'
 import type { ResponseOf } from '../../api/routes.ts'
 import type { Template } from '../../api/subjects.ts'
 import { useResource } from '../api/hooks.ts'
-import { parseNumber } from '../format.ts'
+import { parseInteger } from '../format.ts'
 import { ChangeDialog } from '../ui/change.tsx'
 import { Choice, Field, type Options, pairsOf, Select } from '../ui/form.tsx'
 import { recordHref } from '../ui/text.tsx'
 
 type Encoding = NewPayload['encoding'] | 'null'
+
+const NO_COMMAND = (
+  <p class="muted">A command is shown only for a short record of plain text without line breaks.</p>
+)
 
 const ENCODINGS: Options<Encoding> = [
   ['text', 'Text'],
@@ -67,7 +71,7 @@ export function ProduceDialog({ topic }: { topic: string }) {
   const headers = useSignal('')
   const partition = useSignal('')
   const record = {
-    partition: parseNumber(partition.value),
+    partition: parseInteger(partition.value),
     key: key.value === '' ? null : payloadOf(keyEncoding, key.value),
     value: payloadOf(valueEncoding, value.value),
     headers: pairsOf(headers.value).map(({ name, value }) => {
@@ -81,6 +85,7 @@ export function ProduceDialog({ topic }: { topic: string }) {
       route="produce"
       request={{ topic, record }}
       hrefOf={linkIn(topic)}
+      details={({ command }) => command === '' && NO_COMMAND}
       onDone={reload}
     >
       {templates.length > 0 && (

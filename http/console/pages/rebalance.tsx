@@ -1,28 +1,37 @@
 /** Previews and starts a rebalance of replicas and leaders, and shows the one in progress. */
 import { useSignal } from '@preact/signals'
 import type { ClusterRebalance, Nodes } from '../../api/cluster.ts'
+import { REBALANCE_TASK } from '../../api/common.ts'
 import { byteRate, bytes, count, parseNumber, plural } from '../format.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
 import { Field } from '../ui/form.tsx'
 import { Notice } from '../ui/layout.tsx'
+import { stopFollowing } from '../ui/outcomes.ts'
 import { Table } from '../ui/table.tsx'
 
 const MEGABYTE = 1_000_000
+const RATE_HINT = 'Enter a number from 0.001 to 1,000,000, such as 0.5 or 100.'
 
 export function RebalanceDialog() {
   const rate = useSignal('')
   const megabytes = parseNumber(rate.value)
   const throttleBytesPerSecond =
     megabytes === undefined ? undefined : Math.round(megabytes * MEGABYTE)
+  const isValid = megabytes === undefined || (megabytes >= 0.001 && megabytes <= 1_000_000)
   return (
     <ChangeDialog
       title="Rebalance the cluster"
       verb="Start"
       route="rebalanceCluster"
-      request={{ throttleBytesPerSecond }}
+      request={isValid ? { throttleBytesPerSecond } : undefined}
       details={(plan) => <Plan plan={plan} />}
     >
-      <Field label="Limit for each node, in MB/s" value={rate} placeholder="Default" />
+      <Field
+        label="Limit for each node, in MB/s"
+        value={rate}
+        placeholder="Default"
+        hint={isValid ? undefined : RATE_HINT}
+      />
     </ChangeDialog>
   )
 }
@@ -66,6 +75,7 @@ export function RebalanceProgress({ unfinishedMoves }: Pick<Nodes, 'unfinishedMo
       verb="Cancel the moves"
       route="cancelRebalance"
       request={{}}
+      onDone={() => stopFollowing(REBALANCE_TASK)}
     />
   )
   return (

@@ -385,7 +385,7 @@ export function Tail({ request }: { request: RequestOf<'tail'> }) {
       change({ records: newest, received: received + batch.length })
     },
   }
-  const error = useStream('tail', request, handlers, () => ({ cursor: cursor.current }))
+  const error = useStream('tailByPost', request, handlers, () => ({ cursor: cursor.current }))
   useEffect(() => {
     const timer = setInterval(() => setShown(incoming.current), TAIL_RENDER_MS)
     return () => clearInterval(timer)

@@ -8,7 +8,7 @@ import {
   compact,
   count,
   duration,
-  parseNumber,
+  parseInteger,
   plural,
   rate,
   UNKNOWN,
@@ -173,7 +173,7 @@ function PartitionsTab({ topic }: { topic: TopicDetail }) {
 
 function AddPartitions({ topic }: { topic: TopicDetail }) {
   const total = useSignal(String(topic.partitionCount + 1))
-  const request = { topic: topic.name, partitionCount: parseNumber(total.value)! }
+  const request = { topic: topic.name, partitionCount: parseInteger(total.value)! }
   return (
     <ChangeDialog
       title={`Add partitions to ${topic.name}`}

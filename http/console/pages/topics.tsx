@@ -2,7 +2,7 @@
 import { useSignal } from '@preact/signals'
 import type { TopicSummary } from '../../api/cluster.ts'
 import { useResource } from '../api/hooks.ts'
-import { bytes, compact, count, parseNumber, ungrouped } from '../format.ts'
+import { bytes, compact, count, parseInteger, ungrouped } from '../format.ts'
 import { navigate, route } from '../location.ts'
 import { href } from '../route.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
@@ -94,8 +94,8 @@ function CreateTopic() {
   const settings = useSignal('')
   const request = {
     topic: name.value.trim(),
-    partitionCount: parseNumber(partitions.value),
-    replicationFactor: parseNumber(replicas.value),
+    partitionCount: parseInteger(partitions.value),
+    replicationFactor: parseInteger(replicas.value),
     settings: pairsOf(settings.value).map(({ name, value }) => ({
       name,
       value: ungrouped(value ?? ''),

@@ -14,6 +14,8 @@ interface ToastOptions {
   readonly tone?: 'good' | 'info' | 'warn' | 'bad'
   /** Keeps the toast until it is dismissed. That is the default for a warning or a failure. */
   readonly stays?: boolean
+  /** Replaces the earlier toasts with the same subject. */
+  readonly subject?: string
 }
 
 type Toast = ToastOptions & { readonly text: string }
@@ -39,7 +41,10 @@ function dismiss(shown: Toast): void {
 export function toast(text: string, options: ToastOptions = {}): void {
   const { tone = 'good', stays = tone === 'warn' || tone === 'bad' } = options
   const shown = { ...options, text, tone, stays }
-  toasts.value = [...toasts.value.filter((one) => one.stays), shown].slice(-TOASTS_MAX)
+  const isCurrent = ({ subject }: Toast) => subject === undefined || subject !== shown.subject
+  toasts.value = [...toasts.value.filter((one) => one.stays && isCurrent(one)), shown].slice(
+    -TOASTS_MAX,
+  )
   if (!stays) setTimeout(() => dismiss(shown), TOAST_MS)
 }
 
