@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { delay } from '../../../base/clock.ts'
 import { StorageError } from '../../../base/errors.ts'
 import { shortOrLong } from '../../../base/testing/test-run.ts'
-import { JOURNAL_FILES } from './generation.ts'
+import { CHECKPOINT_BYTES, JOURNAL_FILES } from './generation.ts'
 import { MANIFEST_FILES } from './manifest.ts'
 import { JournalFixture, segmentPath } from './testing/journal-fixture.ts'
 
@@ -26,6 +26,39 @@ describe('storage/log/journal: commits', () => {
       fixture.disk.fault = (operation) => (operation === 'write' && ++writes > 1 ? code : undefined)
       assert.equal(await fixture.commit('a'.repeat(20_000)), code === 'ENOSPC')
     }
+  })
+
+  async function assertForgets(fixture: JournalFixture, text: string) {
+    const paths = JOURNAL_FILES.map((name) => `data/${name}`)
+    const hasText = () =>
+      paths.some(
+        (path) => fixture.disk.exists(path) && fixture.disk.durableContent(path).includes(text),
+      )
+    assert.ok(hasText())
+    for (let second = 0; second < 120; second += 5) {
+      await fixture.world.runFor(5000)
+      fixture.journal.maintain()
+    }
+    assert.ok(!hasText())
+    const { journalCheckpoints } = fixture.probe
+    await fixture.world.runFor(60_000)
+    fixture.journal.maintain()
+    await fixture.world.runFor(1000)
+    assert.equal(fixture.probe.journalCheckpoints, journalCheckpoints, 'it is idle again')
+  }
+
+  it('keeps no copy of an entry for longer than two minutes', async () => {
+    const fixture = await JournalFixture.start()
+    await fixture.commit(`${'a'.repeat(5000)}secret`)
+    await assertForgets(fixture, 'secret')
+  })
+
+  itIfLong('keeps no copy of a burst that has filled both files', async () => {
+    const fixture = await JournalFixture.start()
+    for (let bytes = 1024; fixture.probe.journalBytes < 2.5 * CHECKPOINT_BYTES; bytes *= 2) {
+      await fixture.commit('secret'.padEnd(Math.min(bytes, 500_000)))
+    }
+    await assertForgets(fixture, 'secret')
   })
 
   it('limits the size of a frame', async () => {

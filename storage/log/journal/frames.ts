@@ -4,7 +4,7 @@
  * at sector boundaries, and the last one is followed by an end marker, which the next frame
  * overwrites.
  *
- * Files are reused without being cleared. Every header repeats the generation's random salt, so
+ * A file may be reused before it is cleared. Every header repeats the generation's random salt, so
  * neither an earlier generation nor the content of a record can pass for a frame.
  */
 import { crc32c } from '../../../base/crc32c.ts'

@@ -34,6 +34,11 @@ export function journalPath(directory: string, generation: number): string {
   return `${directory}/${JOURNAL_FILES[generation % JOURNAL_FILES.length]}`
 }
 
+/** Overwrites a range with unused space, in whole blocks. Throws StorageError. */
+export function fill(file: DiskFile, from: number, to: number): void {
+  for (let at = from; at < to; at += FILLER.length) file.write(FILLER, 0, FILLER.length, at)
+}
+
 export class Generation {
   readonly number: number
   readonly salt: Buffer
@@ -41,6 +46,8 @@ export class Generation {
   #allocatedBytes = 0
   #sequence = 0
   usedBytes = 0
+  /** The size of the part that may hold entries, including those of a failed write. */
+  writtenBytes = 0
 
   private constructor(number: number, salt: Buffer, file: DiskFile) {
     this.number = number
@@ -63,7 +70,7 @@ export class Generation {
     const generation = new Generation(number, salt, file)
     try {
       const leastBytes = GROWTH_BYTES_MIN + SPARE_TIMES * deferredBytes
-      if (file.size() < leastBytes) generation.#fill(0, leastBytes)
+      if (file.size() < leastBytes) fill(file, 0, leastBytes)
       const marker = Buffer.alloc(SECTOR_BYTES)
       writeEndMarker(marker, 0, salt, 0, 0)
       file.write(marker, 0, marker.length, 0)
@@ -87,6 +94,7 @@ export class Generation {
     const fits = frameBytes + deferredBytes <= this.#spareBytes
     if (fits) {
       const length = frame.seal(this.#file, this.salt, this.usedBytes, this.#sequence++)
+      this.writtenBytes = this.usedBytes + frameBytes
       this.#file.write(frame.buffer, 0, length, this.usedBytes)
       this.usedBytes += frameBytes
     }
@@ -114,16 +122,12 @@ export class Generation {
     const step = Math.min(size, GROWTH_BYTES_MAX)
     if (size >= FILE_BYTES_MAX || size - this.usedBytes >= step / 2 + neededBytes) return size
     try {
-      this.#fill(size, size + step)
+      fill(this.#file, size, size + step)
       return size + step
     } catch (error) {
       if (!isShortage(error)) throw error
       return size
     }
-  }
-
-  #fill(from: number, to: number): void {
-    for (let at = from; at < to; at += FILLER.length) this.#file.write(FILLER, 0, FILLER.length, at)
   }
 
   get isAtPath(): boolean {

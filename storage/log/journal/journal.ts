@@ -28,6 +28,7 @@ import { CHECKPOINT_BYTES, Generation, JOURNAL_FILES, journalPath } from './gene
 import { JournalRecovery, type RecoveryDeps } from './journal-recovery.ts'
 import { MANIFEST_FILES, type Manifest, writeManifest } from './manifest.ts'
 import { type FoundJournal, type LastRun, readJournal, trimJournal } from './replay.ts'
+import { StaleEntries } from './stale-entries.ts'
 
 const FRAME_BYTES_MAX = 4_194_304
 /** The longest time between checkpoints, which matches the kernel's delay for writeback. */
@@ -74,6 +75,7 @@ export class Journal implements JournalPort {
   readonly #options: JournalOptions | undefined
   readonly #frame = new FrameBuilder()
   readonly #deferred: DeferredWrites
+  readonly #stale: StaleEntries
   #next: Commit | undefined = undefined
   /** Settles when no commit is scheduled or in flight. */
   #committing: Promise<void> | undefined = undefined
@@ -115,6 +117,7 @@ export class Journal implements JournalPort {
     this.#deps = deps
     this.#options = options
     this.#deferred = new DeferredWrites(deps, directory)
+    this.#stale = new StaleEntries(deps.disk, directory)
   }
 
   append(log: JournaledLog, entry: PendingEntry): boolean {
@@ -309,7 +312,8 @@ export class Journal implements JournalPort {
       this.#retryAtMs = 0
     }
     const ageMs = this.#deps.clock.monotonicMs() - this.#checkpointedMs
-    const isOld = ageMs >= CHECKPOINT_MS && (this.#current?.usedBytes ?? 0) > 0
+    const hasEntries = (this.#current?.usedBytes ?? 0) > 0 || !this.#stale.isEmpty
+    const isOld = ageMs >= CHECKPOINT_MS && hasEntries
     const isUnfinished = this.#generations.some((one) => one !== this.#current)
     if (isOld || isUnfinished) this.#startCheckpoint()
   }
@@ -329,7 +333,7 @@ export class Journal implements JournalPort {
   async #runCheckpoint(): Promise<void> {
     // The next generation reuses a file, so first remove that file's generation from the manifest.
     await this.#dropOldGenerations()
-    const { disk, random, clock, probe } = this.#deps
+    const { disk, random, clock, probe, gate } = this.#deps
     if (!this.#hasManifest) {
       // Recovery treats journal files without a manifest as data loss, so create it first.
       await this.#manifest.request()
@@ -342,10 +346,14 @@ export class Journal implements JournalPort {
     const next = await Generation.create(disk, this.#directory, number, salt, neededBytes)
     this.#generations.push(next)
     await this.#manifest.request()
+    const wasFull = (this.#current?.usedBytes ?? 0) >= CHECKPOINT_BYTES
     this.#current = next
     this.#nextGeneration++
     this.#checkpointedMs = clock.monotonicMs()
     await this.#dropOldGenerations()
+    // A busy journal overwrites the start of its files anyway, so do not write that part twice.
+    const from = wasFull ? CHECKPOINT_BYTES : 0
+    await this.#stale.overwrite(number + 1, from, () => this.#isClosed || gate.isFull)
     this.#hasWarned = false
     probe.journalCheckpoints++
   }
@@ -363,7 +371,10 @@ export class Journal implements JournalPort {
         if (this.#writers.get(log.name)?.log === log) await log.syncJournaled()
       }
       await allOf([...this.#writers.values()].map((writer) => slots.run(() => sync(writer))))
-      for (const generation of old) generation.close()
+      for (const generation of old) {
+        generation.close()
+        this.#stale.onDropped(generation)
+      }
       this.#generations = current === undefined ? [] : [current]
       this.#isManifestStale = true
     }
@@ -449,6 +460,7 @@ export class Journal implements JournalPort {
       for (const path of paths) await disk.remove(path)
       if (paths.length > 0) await disk.syncDirectory(this.#directory)
     }
+    this.#stale.onFilesRemoved()
     this.#isManifestStale = false
     this.#released.clear()
     this.#releasing.clear()
