@@ -94,6 +94,8 @@ export class BatchCleaner {
   logEndOffset = -1
   /** The offset after the last expired tombstone or marker that was removed, or 0 if none was. */
   deletionsGoneTo = 0
+  /** The earliest delete horizon of the tombstones that were retained. */
+  tombstonesExpireMs = Number.POSITIVE_INFINITY
   readonly #options: BatchCleanerOptions
   readonly #cursor = new RecordCursor()
 
@@ -161,16 +163,20 @@ export class BatchCleaner {
     const isFirstSight = horizon === undefined && (isControl ? isDiscarded : hasTombstone)
     this.#options.tally.keptRecords += keptCount
     this.#options.tally.droppedRecords += count - keptCount
+    const { nowMs, markerRetentionMs, deleteRetentionMs } = this.#options
+    const keptMs = isControl ? markerRetentionMs : deleteRetentionMs
+    // The cluster's time can have a fraction, which would corrupt the timestamp deltas.
+    const newHorizon = Math.floor(nowMs) + keptMs
+    if (hasTombstone && !isControl) {
+      this.tombstonesExpireMs = Math.min(this.tombstonesExpireMs, horizon ?? newHorizon)
+    }
     if (keptCount === count && !isFirstSight) {
       sink.write(source, position, end)
       return
     }
     // Yield first, because the batch may have to be compressed.
     if (slices.isOver()) await slices.rest()
-    const { nowMs, markerRetentionMs, deleteRetentionMs } = this.#options
-    const keptMs = isControl ? markerRetentionMs : deleteRetentionMs
-    // The cluster's time can have a fraction, which would corrupt the timestamp deltas.
-    const deleteHorizonMs = isFirstSight ? Math.floor(nowMs) + keptMs : undefined
+    const deleteHorizonMs = isFirstSight ? newHorizon : undefined
     const batch = rebuildBatch(source, position, { records, kept, deleteHorizonMs })
     sink.write(batch, 0, batch.length)
   }

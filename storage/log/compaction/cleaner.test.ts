@@ -321,6 +321,44 @@ describe('storage/log/compaction/cleaner', () => {
     assert.equal(cleaner.need(log, NOW_MS).firstDirtyOffset, 0, 'not an offset of this log')
   })
 
+  it('removes the tombstones of an idle log with a deadline, also after a restart', async () => {
+    for (const restarts of [false, true]) {
+      const { log, clock, checkpoint } = setUp()
+      let isInSync = false
+      const start = () => new Cleaner({ clock, checkpoint, areAllInSync: () => isInSync })
+      let cleaner = start()
+      log.config = { ...log.config, maxCompactionLagMs: DAY_MS }
+      log.append(['a', '1'], ['b', '1'], ['a', null])
+      log.roll()
+      await cleaner.clean(log, NOW_MS)
+      if (restarts) {
+        cleaner = start()
+        assert.equal(cleaner.need(log, NOW_MS + DAY_MS).isDue, true)
+        await cleaner.clean(log, NOW_MS + DAY_MS)
+      }
+      const expiredMs = NOW_MS + 7 * DAY_MS
+      assert.equal(cleaner.need(log, expiredMs).isDue, false, 'a replica may need the tombstone')
+      isInSync = true
+      assert.equal(cleaner.need(log, expiredMs - 1).isDue, false)
+      assert.equal(cleaner.need(log, expiredMs).isDue, true)
+      await cleaner.clean(log, expiredMs)
+      assert.deepEqual(valuesOf(log), ['1 b=1'])
+      assert.equal(cleaner.need(log, expiredMs + 100 * DAY_MS).isDue, false)
+    }
+  })
+
+  it('does not extend a segment that has deleted records, so that it can be deleted', async () => {
+    const { cleaner, log } = setUp()
+    for (const key of ['a', 'b', 'c']) {
+      log.append([`${key}1`, '1'], [`${key}2`, '1'])
+      log.roll()
+    }
+    log.logStartOffset = 1
+    await cleaner.clean(log, NOW_MS)
+    const bases = log.closedSegments().map(({ baseOffset }) => baseOffset)
+    assert.deepEqual(bases, [0, 2])
+  })
+
   it('aborts when the log changes during a pass', async () => {
     const { cleaner, log, checkpoint } = setUp()
     log.append(['a', '1'], ['a', '2'])

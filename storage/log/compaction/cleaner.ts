@@ -164,7 +164,7 @@ export interface CleanerOptions {
 
 /** The work that a compaction pass over a log would do. */
 export interface CleaningNeed {
-  /** The dirty section is large enough or old enough to be compacted. */
+  /** The dirty section is large enough or old enough, or an idle log has expired tombstones. */
   readonly isDue: boolean
   /** Cleanable dirty bytes divided by all bytes to read. The highest ratio is compacted first. */
   readonly dirtyRatio: number
@@ -190,6 +190,8 @@ const SYNC_BYTES = 4 * 1024 * 1024
 export class Cleaner {
   readonly #options: CleanerOptions
   readonly #placesMax: number
+  /** When the first tombstone of each log expires, as of its last pass in this process. */
+  readonly #tombstonesExpireMs = new WeakMap<CleanableLog, number>()
 
   constructor(options: CleanerOptions) {
     this.#options = options
@@ -217,12 +219,22 @@ export class Cleaner {
       endOffset = segment.nextOffset
       // The first timestamp has to be read from the file, and by default there is no maximum lag.
       if (isTooOld || maxCompactionLagMs >= nowMs) continue
-      isTooOld =
-        segment.firstTimestampMs >= 0 && nowMs - segment.firstTimestampMs > maxCompactionLagMs
+      isTooOld = segment.sizeBytes > 0 && nowMs - segment.firstTimestampMs > maxCompactionLagMs
     }
     const dirtyRatio = dirtyBytes === 0 ? 0 : dirtyBytes / (cleanBytes + dirtyBytes)
-    const isDue = dirtyBytes > 0 && (isTooOld || dirtyRatio > minCleanableDirtyRatio)
+    const isIdle = cleanBytes > 0 && limit >= log.logEndOffset && endOffset >= limit
+    const isDue =
+      dirtyBytes > 0
+        ? isTooOld || dirtyRatio > minCleanableDirtyRatio
+        : isIdle && maxCompactionLagMs < nowMs && this.#mayDropTombstones(log, nowMs)
     return { isDue, dirtyRatio, dirtyBytes, firstDirtyOffset, endOffset }
+  }
+
+  /** A tombstone has a key, so a log with a deadline must not keep it until the next append. */
+  #mayDropTombstones(log: CleanableLog, nowMs: number): boolean {
+    const expireMs = this.#tombstonesExpireMs.get(log) ?? 0
+    if (nowMs < expireMs) return false
+    return nowMs - REPLICA_WAIT_MS_MAX >= expireMs || (this.#options.areAllInSync?.(log) ?? true)
   }
 
   #firstDirtyOffset(log: CleanableLog): number {
@@ -239,7 +251,7 @@ export class Cleaner {
   async clean(log: CleanableLog, nowMs: number): Promise<CleaningResult> {
     const tally = { readBytes: 0, writtenBytes: 0, keptRecords: 0, droppedRecords: 0 }
     const need = this.need(log, nowMs)
-    if (need.dirtyBytes === 0) return { ...tally, isComplete: true }
+    if (need.dirtyBytes === 0 && !need.isDue) return { ...tally, isComplete: true }
     try {
       const pass = new Pass({
         log,
@@ -250,8 +262,9 @@ export class Cleaner {
         isStopped: () => this.#options.isStopped?.() ?? false,
         areAllInSync: () => this.#options.areAllInSync?.(log) ?? true,
       })
-      const endOffset = await pass.run(nowMs)
+      const { endOffset, tombstonesExpireMs } = await pass.run(nowMs)
       pass.checkLog()
+      this.#tombstonesExpireMs.set(log, tombstonesExpireMs)
       this.#options.checkpoint.setFirstDirtyOffset(log.topic, log.partition, endOffset)
       return { ...tally, isComplete: true }
     } catch (error) {
@@ -312,9 +325,9 @@ class Pass implements AbortedSource {
     }
   }
 
-  /** Returns the offset below which the log is clean. */
-  async run(nowMs: number): Promise<number> {
-    const { firstDirtyOffset, endOffset } = this.#deps.need
+  /** Returns the offset below which the log is clean, and when its first tombstone expires. */
+  async run(nowMs: number): Promise<{ endOffset: number; tombstonesExpireMs: number }> {
+    const { firstDirtyOffset, endOffset, dirtyBytes } = this.#deps.need
     const log = this.#log
     const map = new KeyMap(this.#deps.places)
     const mapped = log.compaction.closedSegments().filter(({ baseOffset, nextOffset }) => {
@@ -323,7 +336,8 @@ class Pass implements AbortedSource {
     const reading = this.#batchCleaner(map, firstDirtyOffset, endOffset, nowMs)
     const mapEnd = await this.#fillMap(reading, mapped)
     this.#deps.tally.readBytes = 0 // The rewrite reads the same bytes again, so count them once.
-    assert(mapEnd > firstDirtyOffset && mapEnd <= endOffset, 'a pass makes progress')
+    const hasProgress = mapEnd > firstDirtyOffset || dirtyBytes === 0
+    assert(hasProgress && mapEnd <= endOffset, 'a pass makes progress')
     const segments = log.compaction.closedSegments().filter(({ baseOffset }) => baseOffset < mapEnd)
     const start = segments[0]?.baseOffset ?? mapEnd
     const writing = this.#batchCleaner(map, start, mapEnd, nowMs)
@@ -333,7 +347,7 @@ class Pass implements AbortedSource {
       writing.logEndOffset = log.logEndOffset
       await this.#cleanGroup(writing, group)
     }
-    return mapEnd
+    return { endOffset: mapEnd, tombstonesExpireMs: writing.tombstonesExpireMs }
   }
 
   #batchCleaner(map: KeyMap, start: number, end: number, nowMs: number): BatchCleaner {
@@ -518,10 +532,13 @@ class Writer {
   }
 }
 
-/** Groups adjacent segments that fit into one segment, and expire at about the same time. */
+/**
+ * Groups adjacent segments that fit into one segment, and expire at about the same time. A segment
+ * with deleted records is not extended, or the log start offset might never reach its end.
+ */
 function groupSegments(
   segments: readonly CleanableSegment[],
-  { config, compaction }: CleanableLog,
+  { config, compaction, logStartOffset }: CleanableLog,
 ): CleanableSegment[][] {
   const groups: CleanableSegment[][] = []
   let group: CleanableSegment[] = []
@@ -530,6 +547,7 @@ function groupSegments(
     const first = group[0]
     const fits =
       first !== undefined &&
+      first.baseOffset >= logStartOffset &&
       group.length < GROUP_SEGMENTS_MAX &&
       bytes + segment.sizeBytes <= config.segmentBytes &&
       (bytes === 0 ||

@@ -103,7 +103,7 @@ export class MemoryLog implements CleanableLog {
   readonly partition = 0
   readonly directory = '/data/compacted-0'
   config: LogConfig = { ...DEFAULT_LOG_CONFIG, isCompacted: true, isDeleted: false }
-  readonly logStartOffset = 0
+  logStartOffset = 0
   logEndOffset = 0
   compression: Codec = 'none'
   readonly producers = new Map<number, LastOfProducer>()
