@@ -175,6 +175,8 @@ export class Node extends Components {
       expiryTimeMs: () => member.mesh.time.nowMs(),
       appendClock: member.mesh.time.asScheduleClock(),
       holdOf: (...log) => this.coordinators.shares.queues.holdOf(...log),
+      // The followers of a queue delete only what the leader has, even if no record follows.
+      onStartAdvanced: (...log) => partitions.find(...log)?.leader?.onWatermark(),
       // The source of a mirror is like an offline replica, which `mirror back` brings up to date.
       areAllInSync: (topic, index) =>
         partitions.find(topic, index)?.areAllInSync === true &&

@@ -142,6 +142,21 @@ function jobTests(): void {
     scenario(`declares a recreated topic before it adds ${JSON.stringify(options)}`, recreated)
   }
 
+  const finished = async (all: Operated) => {
+    const q = new SimQueue(all, 'jobs')
+    await all.ask(createTopic(q.client, 'jobs', 1, SHORT))
+    await q.work({}, idle)
+    await all.ask(q.add('job'))
+    await q.drained()
+    await runFor(all, 60_000)
+    const logs = all.cluster.running.map(({ running }) => running!.partitions.find('jobs', 0)!.log)
+    assert.deepEqual(
+      logs.map((log) => log.sizeBytes()),
+      [0, 0, 0],
+    )
+  }
+  scenario('deletes the last job on every replica', finished, { nodes: 3 })
+
   const undeclared = async (all: Operated) => {
     const q = await SimQueue.open(all)
     for (const group of ['jobs', 'workers']) {

@@ -31,6 +31,8 @@ export interface Upkeep {
   /** Whether every replica has all committed records. Tombstones are kept until they do. */
   areAllInSync?(topic: string, partition: number): boolean
   holdOf?(topic: string, partition: number): RetentionHold | undefined
+  /** Called when retention has advanced the start offset of a log. */
+  onStartAdvanced?(topic: string, partition: number): void
 }
 
 interface MaintenanceDeps extends StoreContext, Upkeep {
@@ -104,9 +106,11 @@ export class Maintenance {
       if (isFull || clock.monotonicMs() - this.#lastRetentionMs >= this.#retentionMs) {
         this.#lastRetentionMs = clock.monotonicMs()
         const nowMs = this.expiryTimeMs() ?? LONG_AGO_MS
-        await logs.maintain(({ log }) => {
-          const hold = this.#deps.holdOf?.(log.topic, log.partition)
-          return log.upkeep.maintain(nowMs, this.watermarkOf(log) ?? 0, hold)
+        await logs.maintain(async ({ log }) => {
+          const { topic, partition, logStartOffset } = log
+          const hold = this.#deps.holdOf?.(topic, partition)
+          await log.upkeep.maintain(nowMs, this.watermarkOf(log) ?? 0, hold)
+          if (log.logStartOffset > logStartOffset) this.#deps.onStartAdvanced?.(topic, partition)
         })
       }
       if (!logs.isClosing) await checkpoints.write(shared, this.watermarkOf)
