@@ -86,10 +86,7 @@ describe('chaos-tests/sim: the keys of a queue', () => {
     const handler = (job: string) => assert.notEqual(job, 'b3')
     await assert.rejects(all.ask(q.inspect().replay({ key: 'b', handler }, string)), /1 of 3/)
     const left = await all.ask(q.inspect().deadLetters({}, string))
-    assert.deepEqual(
-      left.map(({ job }) => job).sort(),
-      ['a0', 'a2', 'a4', 'b3'],
-    )
+    assert.deepEqual(left.map(({ job }) => job).sort(), ['a0', 'a2', 'a4', 'b3'])
   })
 
   scenario('keeps the limits of keys that a later worker leaves out', async (all, q) => {
