@@ -95,7 +95,8 @@ export function mergeInto(
     const from = indexOfOffset(stored, batch.firstOffset - 1)
     let to = from
     while (to < stored.length && stored[to]!.firstOffset <= batch.lastOffset + 1) to++
-    const merged = mergeBatches(stored.slice(from, to), [batch], startOffset)
+    const isAlone = from === to && batch.firstOffset >= startOffset
+    const merged = isAlone ? [batch] : mergeBatches(stored.slice(from, to), [batch], startOffset)
     stored.splice(from, to - from, ...(keepsFinished ? merged : merged.filter(isUnfinished)))
   }
 }

@@ -66,22 +66,33 @@ export class BatchExcerpts {
     if (this.#index === null) return batch
     const { records, deltas, starts } = this.#index
     const baseOffset = baseOffsetAt(batch, 0)
-    const parts = [batch.subarray(0, RECORDS_AT)]
+    const bounds: number[] = []
     let count = 0
+    let sizeBytes = RECORDS_AT
     for (const { firstOffset, lastOffset } of ranges) {
-      const from = countWhile(deltas.length, (at) => baseOffset + deltas[at]! < firstOffset)
-      const to = countWhile(deltas.length, (at) => baseOffset + deltas[at]! <= lastOffset)
-      parts.push(records.subarray(starts[from], starts[to]))
+      const from = countBelow(deltas, firstOffset - baseOffset)
+      const to = countBelow(deltas, lastOffset + 1 - baseOffset)
+      bounds.push(starts[from]!, starts[to]!)
       count += to - from
+      sizeBytes += starts[to]! - starts[from]!
     }
-    if (parts.reduce((sum, part) => sum + part.length, 0) >= batch.length) return batch
-    const excerpt = Buffer.concat(parts)
+    if (sizeBytes >= batch.length) return batch
+    const excerpt = Buffer.allocUnsafe(sizeBytes)
+    let end = batch.copy(excerpt, 0, 0, RECORDS_AT)
+    for (let at = 0; at < bounds.length; at += 2) {
+      end += records.copy(excerpt, end, bounds[at], bounds[at + 1])
+    }
     writeInt32(excerpt, BATCH_LENGTH_AT, excerpt.length - LOG_OVERHEAD_BYTES)
     writeInt16(excerpt, ATTRIBUTES_AT, attributesAt(batch, 0) & ~CODEC_MASK)
     writeInt32(excerpt, RECORD_COUNT_AT, count)
     sealBatch(excerpt, 0, excerpt.length)
     return excerpt
   }
+}
+
+/** The deltas count from 0, unless compaction has removed records. */
+function countBelow(deltas: Int32Array, delta: number): number {
+  return deltas[delta] === delta ? delta : countWhile(deltas.length, (at) => deltas[at]! < delta)
 }
 
 function indexOf(batch: Buffer): RecordIndex | null {

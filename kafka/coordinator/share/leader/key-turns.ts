@@ -20,9 +20,8 @@ import type { KeyLimits } from './settings.ts'
 const OPEN_MAX = 60_000
 /** A key can have this multiple of the remaining room open, so that it never takes all of it. */
 const OPEN_FACTOR = 5
-/** Finding the first waiting offset visits at most this many keys for each opened record. */
-const VISITS_PER_RECORD = 8
-const VISITS_PER_WRITE = 500
+/** Finding the first waiting offset visits one key for each opened record, and these per write. */
+const VISITS_PER_WRITE = 100
 /** The limit on keys (keyed-backlog.ts) keeps every line far shorter. */
 const LINE_MAX = 2 ** 30
 const NO_RATE = { used: 0, usedUntilMs: 0, reserved: 0 }
@@ -269,8 +268,8 @@ export class KeyTurns {
       key.hasHadTurn = true
       this.#review(key)
     }
-    this.#visits += VISITS_PER_RECORD * opened.length
-    return { opened: Float64Array.from(opened).sort(), retried: Float64Array.from(retried).sort() }
+    this.#visits += opened.length
+    return { opened: new Float64Array(opened).sort(), retried: new Float64Array(retried).sort() }
   }
 
   /** Called when the turn of some records ends, with their delivery or without one. */
@@ -298,9 +297,9 @@ export class KeyTurns {
     }
   }
 
-  /** Makes the next write contain every position below the frontier. */
+  /** Makes the next write contain the keys of all earlier writes, which have not stored them. */
   storeAll(): void {
-    for (const key of this.#keys.values()) if (key.hasWaiting) this.#changed.add(key)
+    for (const key of this.#keys.values()) if (key.isStored) this.#changed.add(key)
   }
 
   /** Returns the changed keys for a write that begins. No record from `frontier` on has opened. */
