@@ -120,6 +120,9 @@ describe('console: outcomes', () => {
       await tab.seesRow('workers', 'Paused')
       await tab.visit('groups/workers/failed')
       await tab.sees('Replayed or discarded')
+      await tab.visit('groups/workers/keys')
+      await tab.seesRow('mails', '500')
+      await tab.assertAccessible()
     })
 
     it('prints commands that do what their previews show', async () => {

@@ -1,9 +1,15 @@
 /** What a program can ask and set about the keys of its queue, on a simulated node. */
+
 import assert from 'node:assert/strict'
+import { delay } from '../../../base/clock.ts'
+import { inBackground } from '../../../base/slices.ts'
+import { KEYS_MAX } from '../../../kafka/coordinator/share/leader/keyed-backlog.ts'
 import { longestBacklogs } from '../../../libraries/client/admin/queues.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { string } from '../../../libraries/client/topics/codec.ts'
 import { Reject, RetryAfter } from '../../../libraries/queue/job.ts'
+import { queueFindings } from '../../../node/health/rules/queues.ts'
+import { QueueSamples } from '../../../node/health/samples/queues.ts'
 import type { Operated } from '../scenarios/operated-cluster.ts'
 import { playQueues, SimQueue } from './sim-queue.ts'
 
@@ -87,6 +93,27 @@ describe('chaos-tests/sim: the keys of a queue', () => {
     await assert.rejects(all.ask(q.inspect().replay({ key: 'b', handler }, string)), /1 of 3/)
     const left = await all.ask(q.inspect().deadLetters({}, string))
     assert.deepEqual(left.map(({ job }) => job).sort(), ['a0', 'a2', 'a4', 'b3'])
+  })
+
+  scenario('reports a partition in which not all keys take turns', async (all, q) => {
+    const samples = new QueueSamples(all.node(1).running!)
+    const findings = async () => {
+      const facts = await all.ask(inBackground(q.client.clock, samples.sample(0)))
+      return Array.from(queueFindings(1, facts), ({ kind }) => kind)
+    }
+    await q.work({}, () => delay(q.client.clock, 1000))
+    for (const [from, length, isReported] of [
+      [0, KEYS_MAX - 100, false],
+      [KEYS_MAX, 1000, true],
+    ] as const) {
+      await addAll(
+        all,
+        q,
+        Array.from({ length }, (_, at) => `${from + at}`),
+      )
+      await all.cluster.sim.runFor(2000)
+      assert.deepEqual(await findings(), isReported ? ['queue-turns-limited'] : [])
+    }
   })
 
   scenario('keeps the limits of keys that a later worker leaves out', async (all, q) => {

@@ -163,7 +163,7 @@ export class LedPartition implements Flushable, DataWaiter {
     this.#settings = () => deps.settingsOf(groupId, replica.topic)
     const wake = () => this.#wake()
     this.#reader = new LogReader(replica, wake)
-    this.#keyReader = new LogReader(replica, () => this.#scanSoon(), 2)
+    this.#keyReader = new LogReader(replica, () => this.#scanSoon(), 'keys')
     const { clock, deadLetterTopics: topics } = deps
     this.#deadLetters = new DeadLetterWriter({ clock, groupId, replica, topics })
     this.#permits = new Permits({ ...deps, key, settings: this.#settings, wake })

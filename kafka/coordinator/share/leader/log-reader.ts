@@ -42,6 +42,14 @@ const READ_BYTES = 128 * 1024
 const SCATTERED_READ_BYTES = 16 * 1024
 /** Limits the time for which one request blocks the event loop while it reads or skips batches. */
 const BYTES_PER_FETCH_MAX = 4 * 1024 * 1024
+/**
+ * Keys are read by two scans. A read from disk takes at least one turn of the event loop, so with
+ * small reads a busy node would need seconds to reach the end of a large backlog.
+ */
+const USES = {
+  delivery: { readBytes: READ_BYTES, chunksMax: 1 },
+  keys: { readBytes: 1024 * 1024, chunksMax: 2 },
+}
 const CACHE_BYTES = 32 * 1024 * 1024
 /** Approximates the memory of a decoded record's objects. */
 const RECORD_OVERHEAD_BYTES = 100
@@ -317,19 +325,19 @@ export class LogReader implements BatchSource {
   readonly #onReadable: () => void
   readonly #decodings = new Decodings()
   #isolation: Isolation = 'uncommitted'
-  readonly #chunksMax: number
+  readonly #use: (typeof USES)[keyof typeof USES]
   /** In offset order. They do not overlap. */
   readonly #chunks: Chunk[] = []
   #lastUsed: Chunk | undefined
-  /** If set, it limits the chunks in place of `#chunksMax`. */
+  /** If set, it limits the chunks in place of `#use`. */
   #cache: ChunkCache | undefined
   #readBytes = 0
   #isReading = false
   #isClosed = false
   #lateError = NONE
 
-  constructor(replica: ShareReplica, onReadable: () => void, chunksMax: 1 | 2 = 1) {
-    this.#chunksMax = chunksMax
+  constructor(replica: ShareReplica, onReadable: () => void, use: keyof typeof USES = 'delivery') {
+    this.#use = USES[use]
     this.#replica = replica
     this.#onReadable = onReadable
   }
@@ -409,7 +417,7 @@ export class LogReader implements BatchSource {
 
   #read(offset: number): void {
     const isolation = this.#isolation
-    const wantedBytes = this.#cache === undefined ? READ_BYTES : SCATTERED_READ_BYTES
+    const wantedBytes = this.#cache === undefined ? this.#use.readBytes : SCATTERED_READ_BYTES
     const result = readBatches(this.#replica, offset, isolation, this.#decodings, wantedBytes)
     this.#readBytes += wantedBytes
     if (!(result instanceof Promise)) {
@@ -445,7 +453,7 @@ export class LogReader implements BatchSource {
         if (this.#lastUsed === chunk) this.#lastUsed = undefined
       },
     }
-    const isFull = () => this.#cache === undefined && chunks.length >= this.#chunksMax
+    const isFull = () => this.#cache === undefined && chunks.length >= this.#use.chunksMax
     const overlapping = () => {
       const next = chunks[this.#indexOf(chunk.firstOffset)]
       return next !== undefined && next.firstOffset <= chunk.lastOffset ? next : undefined
@@ -455,7 +463,7 @@ export class LogReader implements BatchSource {
     while (isFull()) chunks[Math.max(0, this.#indexOf(chunk.firstOffset) - 1)]!.evict()
     chunks.splice(this.#indexOf(chunk.firstOffset), 0, chunk)
     this.#cache?.use(chunk)
-    this.#readBytes += Math.max(0, chunk.sizeBytes - READ_BYTES)
+    this.#readBytes += Math.max(0, chunk.sizeBytes - this.#use.readBytes)
     return NONE
   }
 }
