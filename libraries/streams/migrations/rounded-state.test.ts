@@ -45,6 +45,18 @@ const STOPPING: Record<string, Program> = {
       .table('rows', input)
       .groupBy('by', ({ id }) => `${id}`, string)
       .count('n'),
+  'property names with a prefix': (t, input) =>
+    t.each('n', input, { state: json<object>() }, ({ id }, { state }) => {
+      state.set({ ...state.get(), [`u${id}`]: true })
+    }),
+  'a string beside an exact ID': (t, input) =>
+    t.each('n', input, { state: json<object>() }, ({ id, text }, { state }) => {
+      state.set({ last: `${id}`, text })
+    }),
+  'a list of strings': (t, input) =>
+    t.each('n', input, { state: json<string[]>() }, ({ id }, { state }) => {
+      state.set([...(state.get() ?? []), `${id}`])
+    }),
   'property names': (t, input) =>
     t.each('n', input, { state: json<object>() }, ({ id }, { state }) => {
       state.set({ ...state.get(), [`${id}`]: true })
@@ -89,6 +101,14 @@ const CONTINUING: Record<string, readonly [Program, isOfIds: boolean]> = {
         .countDistinct('n', ({ text }) => text)
         .updates()
         .to(out),
+    true,
+  ],
+  'strings in state': [
+    (t, input) =>
+      t.each('n', input, { state: json<string[]>() }, ({ text }, { key, state, send }) => {
+        state.set([...new Set([...(state.get() ?? []), text])])
+        send(out, key, state.get()!.length)
+      }),
     true,
   ],
   'nanoseconds in state': [

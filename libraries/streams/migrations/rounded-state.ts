@@ -2,7 +2,7 @@
  * Releases up to 0.7.0 rounded the 64-bit integers that `json()` read, and the exact ones cannot be
  * recovered from their state. A partition's stores are therefore scanned once.
  *
- * - A rounded key or identity is never found again, so the application stops.
+ * - A rounded key, identity or string is never found again, so the application stops.
  * - A rounded number in a value may be an ID that the program compares, or a mere measurement. It
  *   is replaced when a record brings its exact integer, which it used to equal.
  */
@@ -20,7 +20,8 @@ type Stores = ReadonlyMap<string, LoadedStore>
 
 /** Matches long integers, but no part of a fraction or a hash, and no bigint of an identity. */
 const LONG_INTEGERS = /(?<!\d[a-f.]*)(?:\d{16,}|\d(?:\.\d+)?e\+\d+)(?![\da-z]|\.\d)/gi
-const PROPERTY_NAMES = /"-?\d{16,}":/g
+/** Matches a string, with the name of its property or the colon that makes it one. */
+const STRINGS = /("[^"\\\d]*":\[?)?"[^"\\]*(?:\\.[^"\\]*)*":?/g
 
 const isLong = (text: string): boolean => Math.abs(Number(text)) > Number.MAX_SAFE_INTEGER
 const isNumber = (text: string): boolean => String(Number(text)) === text
@@ -65,7 +66,8 @@ async function scan(access: StoreAccess, app: Definition, position: Position, st
       }
       if (store.isCopy || store.value.name !== 'json' || !/\d{16}|e\+/.test(value)) continue
       if (store.kind === 'join') continue
-      for (const name of value.match(PROPERTY_NAMES) ?? []) keys.add('property', name)
+      for (const text of value.match(STRINGS) ?? [])
+        keys.add('string', text, text.replace(/-?\d+/g, ''))
       for (const token of value.match(STRINGS_AND_NUMBERS) ?? []) {
         if (!isLong(token) || !isNumber(token)) continue
         lowest = Math.min(lowest, Number(token))
@@ -105,11 +107,11 @@ class Evidence {
   /** An example for each place, or null if the place is exact. */
   readonly #places = new Map<string, string | null>()
 
-  add(part: string, text: string): void {
+  add(part: string, text: string, shape = ''): void {
     const integers = text.match(LONG_INTEGERS) ?? []
     for (const [at, integer] of integers.entries()) {
       if (!isLong(integer)) continue
-      const place = `${part} ${at} of ${integers.length}`
+      const place = `${part} ${shape} ${at} of ${integers.length}`
       if (!isNumber(integer)) this.#places.set(place, null)
       else if (!this.#places.has(place)) this.#places.set(place, `the ${part} ${bytesOf(text)}`)
     }
