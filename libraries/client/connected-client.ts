@@ -15,7 +15,7 @@ import { read } from './consume/read.ts'
 import { ClientError, SendError } from './errors.ts'
 import type { Host } from './options/host.ts'
 import type { Child } from './parent.ts'
-import { type Partitioner, partitionForKey } from './partitioner.ts'
+import type { Partitioner } from './partitioner.ts'
 import { senderOf } from './produce/sender.ts'
 import { Transactions } from './produce/transactions.ts'
 import { BUFFER_BYTES, Producer, type ProducerOptions } from './producer.ts'
@@ -102,7 +102,7 @@ export class ConnectedClient implements Client {
       heapLimitBytes: deps.heapLimitBytes,
       adopt: (child) => this.adopt(child),
     }
-    this.#histories = new KeyHistories(this.#consumerDeps, settings.partitioner ?? partitionForKey)
+    this.#histories = new KeyHistories(this.#consumerDeps)
     this.#forgetSignals = host.onSignals(() => this.#flush(), 'flush')
     this.admin = adminOf(cluster, random)
     this.send = senderOf(cluster.clock, host.tracer, (topic, records) => {

@@ -14,7 +14,7 @@ import { SimRandom } from '../../base/sim/random.ts'
 import { freePorts } from '../../base/testing/free-ports.ts'
 import { SEED } from '../../base/testing/test-run.ts'
 import { until } from '../../base/testing/until.ts'
-import { type ConsumerRecord, connect, json, string, topic } from '../../libraries/client/client.ts'
+import { connect, json, string, topic } from '../../libraries/client/client.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { ROOT } from '../test/files.ts'
 import { blockOf } from './examples.ts'
@@ -31,26 +31,20 @@ const TENANTS = [
   'é & co',
   ...Array.from({ length: 16 }, (_, at) => `t${at}`),
 ]
-const MONTHLY = topic('monthly', { key: string, value: json<number>() })
 const ROUNDS = 6
 
-const eventOf = ({ key, value: units }: ConsumerRecord<string, number>): string[] =>
-  key!.startsWith('acme/') ? [JSON.stringify({ month: key!.slice(-7), units })] : []
+type Statement = { month: string; units: number }
 
 /** Follows a tenant's feed as a browser does, on each port in turn. */
-async function follow(ports: readonly number[], events: string[], signal: AbortSignal) {
-  const headers: Record<string, string> = {}
+async function follow(ports: readonly number[], events: Statement[], signal: AbortSignal) {
   for (let turn = 0; !signal.aborted; turn++) {
     const url = `http://127.0.0.1:${ports[turn % ports.length]}/feed?tenant=acme`
     try {
       let text = ''
-      for await (const chunk of (await fetch(url, { headers, signal })).body!) {
+      for await (const chunk of (await fetch(url, { signal })).body!) {
         const parts = (text + Buffer.from(chunk)).split('\n\n')
         text = parts.pop()!
-        for (const [, id, data] of parts.map((part) => /^id: (.*)\ndata: (.*)$/.exec(part)!)) {
-          headers['last-event-id'] = id!
-          events.push(data!)
-        }
+        events.push(...parts.map((part) => JSON.parse(part.slice('data: '.length))))
       }
     } catch {
       await new Promise((resolve) => setTimeout(resolve, 200)) // A browser waits too.
@@ -74,7 +68,7 @@ describe('docs/build/metering.md', function () {
     const posted = new Map<string, number>()
     const receiver = createServer(async (request, response) => {
       const tenant = new URL(request.url!, 'http://localhost').searchParams.get('tenant')
-      const { month, units } = (await jsonOf(request)) as { month: string; units: number }
+      const { month, units } = (await jsonOf(request)) as Statement
       if (tenant !== 'down') posted.set(`${tenant}/${month}`, units)
       response.writeHead(tenant === 'down' ? 503 : 200).end()
     })
@@ -106,13 +100,9 @@ describe('docs/build/metering.md', function () {
       return stack.use(new Program({ cwd, env }, [process.execPath, `${FILES[at >> 1]}.mjs`]))
     }
     const programs = Array.from({ length: 2 * FILES.length }, (_, at) => start(at))
-    const [feed, left] = [[] as string[], new AbortController()]
+    const [feed, left] = [[] as Statement[], new AbortController()]
     stack.defer(() => left.abort())
     void follow(ports, feed, left.signal)
-    const written: string[] = []
-    void (async () => {
-      for await (const record of client.read(MONTHLY)) written.push(...eventOf(record))
-    })()
 
     for (let round = 0; round < ROUNDS; round++) {
       const length = feed.length
@@ -145,13 +135,15 @@ describe('docs/build/metering.md', function () {
       jobs.map(({ key, value }) => `${key}/${value!.month}`).sort(),
       [...closed.keys()].sort(),
     )
-    // Compaction may remove a change before the feed or this test has read it.
-    const kept = await Array.fromAsync(client.read(MONTHLY, { until: 'latest' }))
-    const changes = kept.flatMap(eventOf)
-    await until('the feed has every change', () => changes.every((one) => feed.includes(one)), WAIT)
-    const month = new Date().toISOString().slice(0, 7)
-    const ofMonth = (events: string[]) => events.filter((one) => one.includes(month))
-    await until('the test has every change', () => changes.every((one) => written.includes(one)))
-    assert.deepEqual(ofMonth(feed), ofMonth(written))
+    const totals = [...expected].flatMap(([row, units]) =>
+      row.startsWith('acme/') ? [[row.slice(-7), units] as const] : [],
+    )
+    const shown = () => new Map(feed.map(({ month, units }) => [month, units]))
+    await until(
+      'the feed shows the totals',
+      () => isDeepStrictEqual(shown(), new Map(totals)),
+      WAIT,
+    )
+    assert.equal((await fetch(`http://127.0.0.1:${ports[0]}//`)).status, 404)
   })
 })

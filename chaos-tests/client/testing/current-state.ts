@@ -39,18 +39,17 @@ export const isSame = <K, V>(a: Iterable<[K, V]>, b: ReadonlyMap<K, V>): boolean
 }
 
 export function tableTests(brokers: () => string): void {
-  it('has the latest value of each key, before and after partitions are added', async () => {
+  it('has the latest value of each key, whatever the timestamps are', async () => {
     await using f = await fixture(brokers())
     const rows = await compacted(f)
     const random = new SimRandom(SEED)
     const model = new Map<string, number>()
-    let timestampMs = Date.now() - 100_000
     const write = async () => {
       const records = range(0, 300).map((at) => {
         const [key, value] = [`k${random.between(0, 40)}`, random.between(0, 4) === 0 ? null : at]
         if (value === null) model.delete(key)
         else model.set(key, value)
-        return { key, value, timestampMs: timestampMs++ }
+        return { key, value, timestampMs: Date.now() - random.below(100_000) }
       })
       await using writer = await fixture(brokers())
       await writer.client.send(rows, records)
@@ -59,7 +58,6 @@ export function tableTests(brokers: () => string): void {
     const table = await f.client.table(rows)
     assert.deepEqual(new Map(table.entries()), model)
     const mirror = mirrorOf(table)
-    await f.client.admin.createPartitions(rows, 5)
     for (const _ of range(0, 3)) await write()
     await eventually('the watcher is current', () => isSame(mirror.rows, model))
     for (const one of [table, await f.client.table(rows)]) {
@@ -70,6 +68,23 @@ export function tableTests(brokers: () => string): void {
     await Promise.all([mirror.done, table.done])
     assert.throws(() => table.get('k1'), { code: 'closed' })
   })
+
+  for (const value of [2, null]) {
+    it(`follows added partitions, and fails if a moved key gets ${value}`, async () => {
+      await using f = await fixture(brokers())
+      const rows = await compacted(f, 1)
+      await f.client.send(rows, { key: 'a', value: 1 })
+      const table = await f.client.table(rows)
+      await f.client.admin.createPartitions(rows, 2)
+      await using writer = await fixture(brokers())
+      await writer.client.send(rows, { key: 'b', value: 1, partition: 1 })
+      await eventually('it has the new key', () => table.get('b') === 1)
+      await writer.client.send(rows, { key: 'a', value, partition: 1 })
+      const moved = /order of its records is unknown.*to a new topic/
+      await assert.rejects(table.done, moved)
+      await assert.rejects(f.client.table(rows), moved)
+    })
+  }
 
   it('shows only committed records, and counts an open transaction as lag', async () => {
     await using f = await fixture(brokers())
@@ -158,10 +173,10 @@ const historyOf = async (client: Client, f: Fixture, key: string) =>
   (await Array.fromAsync(client.read(f.numbers, { key }))).map(({ value }) => value)
 
 export function historyTests(brokers: () => string): void {
-  it('is complete and in order, whoever has placed the keys, as partitions are added', async () => {
+  it('is complete and in order, with any partitioner, or fails if the key has moved', async () => {
     await using f = await fixture(brokers(), 2)
     const random = new SimRandom(SEED)
-    const written: { key: string; value: number; timestampMs: number }[] = []
+    const written: { key: string; value: number; partition: number }[] = []
     const startMs = Date.now() - 100_000
     for (const [partitions, partitioner] of [
       [2, 'java'],
@@ -173,19 +188,29 @@ export function historyTests(brokers: () => string): void {
       if (partitions > 2) await f.client.admin.createPartitions(f.numbers, partitions)
       await using writer = await fixture(brokers(), 1, { partitioner })
       const records = range(written.length, written.length + 60).map((value) => {
-        return { key: `k${random.between(0, 6)}`, value, timestampMs: startMs + value }
+        return {
+          key: `k${random.between(0, 6) + (value >> 5)}`,
+          value,
+          timestampMs: startMs - value,
+        }
       })
-      await writer.client.send(f.numbers, records)
-      written.push(...records)
-      for (const key of range(0, 8).map((at) => `k${at}`)) {
-        const expected = written.filter((one) => one.key === key).map(({ value }) => value)
-        assert.deepEqual(await historyOf(f.client, f, key), expected)
+      const places = await writer.client.send(f.numbers, records)
+      written.push(...records.map((one, at) => ({ ...one, ...places[at]! })))
+      for (const [key, own] of Map.groupBy(written, (one) => one.key)) {
+        const history = historyOf(f.client, f, key)
+        if (own.some(({ partition }) => partition !== own[0]!.partition))
+          await assert.rejects(history, /order of its records is unknown/)
+        else
+          assert.deepEqual(
+            await history,
+            own.map(({ value }) => value),
+          )
       }
     }
   })
 
   it('reads the other partitions only as far as they are new', async () => {
-    await using f = await fixture(brokers(), 8)
+    await using f = await fixture(brokers(), 8, { partitioner: 'librdkafka' })
     await f.fill(0, 800, 100)
     let decodedKeys = 0
     const decode = (bytes: Buffer) => {
@@ -201,12 +226,8 @@ export function historyTests(brokers: () => string): void {
     assert.equal(decodedKeys, all.filter((one) => one.partition === partition).length + 8)
   })
 
-  it('fails if the order is unknown, or the key is missing', async () => {
+  it('rejects a missing key, and options that select records', async () => {
     await using f = await fixture(brokers(), 2)
-    const timestampMs = Date.now()
-    const records = [0, 1].map((partition) => ({ key: 'a', value: 1, partition, timestampMs }))
-    await f.client.send(f.numbers, records)
-    await assert.rejects(historyOf(f.client, f, 'a'), /order of the key's records is unknown/)
     await assert.rejects(historyOf(f.client, f, undefined as never), /must not be undefined/)
     await assert.rejects(f.client.read(f.numbers, { key: 'a', from: 3 }).next(), /takes no from/)
   })
@@ -261,6 +282,20 @@ export function resumeTests(brokers: () => string): void {
       rest.map(({ value }) => value),
       [1],
     )
+  })
+
+  it('reports the deleted records of a partition that has yielded none', async () => {
+    await using f = await fixture(brokers(), 2)
+    await f.client.send(f.numbers, { value: 0, partition: 1 })
+    const first = f.client.read(f.numbers, { until: 'latest' })
+    await Array.fromAsync(first)
+    await f.client.send(
+      f.numbers,
+      range(0, 3).map((value) => ({ value, partition: 0 })),
+    )
+    await deleteBefore(brokers(), f, 2)
+    const rest = f.client.read(f.numbers, { resume: first.position })
+    await assert.rejects(rest.next(), /offsets 0 to 1 .* were deleted/)
   })
 
   it('rejects a position that is invalid, deleted or of another topic', async () => {

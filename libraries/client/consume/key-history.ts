@@ -1,43 +1,68 @@
 /**
  * Implements `read(topic, { key })`. No broker knows where a topic's producers have put a key, so
- * the client checks that itself, and remembers how far each partition has only its own keys. See
+ * the client remembers which keys it has seen in each partition. See
  * docs/internals/decisions/0072-key-history.md.
  */
 import { UserError } from '../../../base/errors.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import type { ConsumedRecord } from '../fetched-batches.ts'
+import type { Truncation } from '../fetcher.ts'
+import type { Log } from '../observe/log.ts'
 import type { OffsetSpec } from '../options/values.ts'
-import type { Partitioner } from '../partitioner.ts'
+import { crc32, partitionForKey } from '../partitioner.ts'
 import type { TopicView } from '../topic-table.ts'
-import type { Codec } from '../topics/codec.ts'
 import { ownKeyOf, withSortedProperties } from '../topics/own-key.ts'
 import { mayWaitFor, type Topic } from '../topics/topic.ts'
 import type { ConsumerRecord } from '../types.ts'
 import { decoded } from './decode.ts'
+import { gapError } from './gaps.ts'
 import type { ConsumerDeps } from './group-consumer.ts'
-import { Reading, type ReadingPlan } from './reading.ts'
+import { GAP_REMEDY, Reading, type ReadingPlan } from './reading.ts'
 
 type AnyTopic = Topic<unknown, unknown>
-type AnyRecord = ConsumerRecord<unknown, unknown>
 type Plan = Pick<ReadingPlan, 'isolation' | 'skipGaps' | 'signal'>
 
-interface Checked {
-  /** Everything that decides where a key belongs, and which records are read. */
+const FILTER_BYTES_MAX = 1024 * 1024
+const TOPIC_BYTES_MAX = 16 * 1024 * 1024
+
+/** A Bloom filter of a partition's keys below `offset`. A full one only makes reads slower. */
+class SeenKeys {
+  offset = 0
+  readonly #bits: Uint8Array
+
+  constructor(sizeBytes: number) {
+    this.#bits = new Uint8Array(sizeBytes)
+  }
+
+  add(key: Buffer): void {
+    for (const bit of this.#bitsOf(key)) this.#bits[bit >>> 3]! |= 1 << (bit & 7)
+  }
+
+  mayHave(key: Buffer): boolean {
+    return this.#bitsOf(key).every((bit) => this.#bits[bit >>> 3]! & (1 << (bit & 7)))
+  }
+
+  /** The count is odd, because the keys of a partition may agree in a hash's last bits. */
+  #bitsOf(key: Buffer): number[] {
+    const count = 8 * this.#bits.length - 1
+    return [partitionForKey(key, count), crc32(key) % count]
+  }
+}
+
+interface SeenTopic {
+  /** Everything that decides which keys a read finds. */
   readonly layout: string
   readonly decode: unknown
-  /** By partition, the offset below which every key belongs to that partition. */
-  readonly offsets: number[]
+  readonly partitions: readonly SeenKeys[]
 }
 
 export class KeyHistories {
   readonly #deps: ConsumerDeps
-  readonly #partitioner: Partitioner
   /** By topic name. */
-  readonly #checked = new Map<string, Checked>()
+  readonly #seen = new Map<string, SeenTopic>()
 
-  constructor(deps: ConsumerDeps, partitioner: Partitioner) {
+  constructor(deps: ConsumerDeps) {
     this.#deps = deps
-    this.#partitioner = partitioner
   }
 
   async *read(
@@ -45,100 +70,65 @@ export class KeyHistories {
     view: TopicView,
     key: unknown,
     plan: Plan,
-  ): AsyncGenerator<AnyRecord, void> {
+  ): AsyncGenerator<ConsumerRecord<unknown, unknown>, void> {
     const keys = withSortedProperties(topic.key!)
     const wanted = Buffer.from(keys.encode(key))
-    const home = this.#partitioner(wanted, view.partitions.length) ?? 0
-    const strays = await this.#findStrays(topic, view, { keys, wanted, home }, plan)
-    const scope = { partitions: [home], from: 'earliest', until: 'latest' } as const
-    const reading = new Reading(this.#deps, topic.name, { ...plan, ...scope })
-    const mayWait = mayWaitFor(topic)
-    const own: AnyRecord[] = []
-    const match = (raw: ConsumedRecord) =>
-      raw.key !== null && ownKeyOf(keys, raw.key, raw.headers).equals(wanted)
-        ? decoded(raw, topic)
-        : undefined
-    for await (const records of reading.batches()) {
-      for (const raw of records) {
-        const record = mayWait ? (await reading.whenReady(() => match(raw)))?.value : match(raw)
-        if (record === undefined) continue
-        if (strays.length === 0) yield record
-        else own.push(record)
-      }
+    const seen = this.#seenOf(topic, view, plan).partitions
+    const resumed = seen.map((one): OffsetSpec => {
+      return one.offset === 0 || one.mayHave(wanted) ? 'earliest' : { offset: one.offset }
+    })
+    let home: number | undefined
+    // Retention may pass the other partitions, but must leave no hole in the history.
+    const log: Log = (message, fields) => {
+      if (fields.event !== 'client.offset_reset') this.#deps.host.log(message, fields)
+      else if (fields['partition'] === home && !plan.skipGaps)
+        reading.subscription.fail(gapError(fields as unknown as Truncation, GAP_REMEDY))
     }
-    yield* merged([own, ...Map.groupBy(strays, ({ partition }) => partition).values()])
-  }
-
-  /** Returns the key's records in the other partitions. */
-  async #findStrays(
-    topic: AnyTopic,
-    view: TopicView,
-    { keys, wanted, home }: { keys: Codec<unknown>; wanted: Buffer; home: number },
-    plan: Plan,
-  ): Promise<AnyRecord[]> {
-    const strays: AnyRecord[] = []
-    const { offsets } = this.#checkedOf(topic, view, plan)
-    const partitions = [...offsets.keys()].filter((partition) => partition !== home)
-    if (partitions.length === 0) return strays
-    const resumed = offsets.map((offset): OffsetSpec => (offset > 0 ? { offset } : 'earliest'))
-    const scope = { partitions, resumed, from: 'earliest', until: 'latest' } as const
-    // What retention has deleted since the last check is no longer part of any history.
-    const quiet = { ...this.#deps, host: { ...this.#deps.host, log: this.#logUnlessReset } }
-    const reading = new Reading(quiet, topic.name, { ...plan, ...scope, skipGaps: true })
-    const mixed = new Set<number>()
-    const check = (raw: ConsumedRecord) => {
-      const { partition } = raw
+    const deps = { ...this.#deps, host: { ...this.#deps.host, log } }
+    const scope = { partitions: [...seen.keys()], from: 'earliest', until: 'latest' } as const
+    const reading = new Reading(deps, topic.name, { ...plan, ...scope, resumed, skipGaps: true })
+    const match = (raw: ConsumedRecord) => {
       const own = raw.key && ownKeyOf(keys, raw.key, raw.headers)
-      if (own !== null && this.#partitioner(own, offsets.length) !== partition) {
-        mixed.add(partition)
-        if (own.equals(wanted)) strays.push(decoded(raw, topic))
-      } else if (!mixed.has(partition)) {
-        offsets[partition] = Math.max(offsets[partition]!, raw.offset + 1)
+      const filter = seen[raw.partition]!
+      if (raw.offset >= filter.offset) {
+        if (own !== null) filter.add(own)
+        filter.offset = raw.offset + 1
       }
+      if (!own?.equals(wanted)) return undefined
+      home ??= raw.partition
+      if (raw.partition !== home) throw movedKeyError(raw, home, 'read the topic without key')
+      return decoded(raw, topic)
     }
     const mayWait = mayWaitFor(topic)
     for await (const records of reading.batches()) {
       for (const raw of records) {
-        if (!mayWait) check(raw)
-        else if ((await reading.whenReady(() => check(raw))) === undefined) break
+        if (reading.subscription.isClosing) break
+        const record = mayWait ? (await reading.whenReady(() => match(raw)))?.value : match(raw)
+        if (record !== undefined) yield record
       }
     }
-    return strays
   }
 
-  readonly #logUnlessReset: ConsumerDeps['host']['log'] = (message, fields) => {
-    if (fields.event !== 'client.offset_reset') this.#deps.host.log(message, fields)
-  }
-
-  #checkedOf({ name, key }: AnyTopic, { id, partitions }: TopicView, plan: Plan): Checked {
+  #seenOf({ name, key }: AnyTopic, { id, partitions }: TopicView, plan: Plan): SeenTopic {
     const layout = `${id} ${partitions.length} ${plan.isolation}`
-    const known = this.#checked.get(name)
+    const known = this.#seen.get(name)
     if (known?.layout === layout && known.decode === key!.decode) return known
-    const checked = { layout, decode: key!.decode, offsets: partitions.map(() => 0) }
-    // Without an ID, a recreated topic would inherit the offsets.
-    if (id !== ZERO_UUID) this.#checked.set(name, checked)
-    return checked
+    const sizeBytes = Math.min(FILTER_BYTES_MAX, Math.ceil(TOPIC_BYTES_MAX / partitions.length))
+    const filters = partitions.map(() => new SeenKeys(sizeBytes))
+    const seen = { layout, decode: key!.decode, partitions: filters }
+    // Without an ID, a recreated topic would inherit the filters.
+    if (id !== ZERO_UUID) this.#seen.set(name, seen)
+    return seen
   }
 }
 
-/** Orders the records of several partitions by their timestamps, and each partition by offset. */
-function merged(partitions: readonly AnyRecord[][]): AnyRecord[] {
-  const stacks = partitions.map((records) => records.toReversed())
-  const timeOf = (stack: AnyRecord[] | undefined) => stack?.at(-1)?.timestampMs ?? Infinity
-  const all: AnyRecord[] = []
-  for (let left = partitions.flat().length; left > 0; left--) {
-    const [first, second] = stacks.sort((a, b) => timeOf(a) - timeOf(b) || 0)
-    if (timeOf(first) === timeOf(second)) throw unorderedError(first!.at(-1)!, second!.at(-1)!)
-    all.push(first!.pop()!)
-  }
-  return all
-}
-
-function unorderedError(...records: AnyRecord[]): UserError {
-  const places = records.map((one) => `${one.topic}-${one.partition} offset ${one.offset}`)
+/** Neither offsets nor the timestamps of producers order the records of two partitions. */
+export function movedKeyError(record: ConsumedRecord, other: number, remedy: string): UserError {
+  const { topic, partition, offset } = record
   return new UserError(
-    `the order of the key's records is unknown, because ${places.join(' and ')} have the same ` +
-      'timestamp; read the topic without key, and order the records yourself',
+    `the key at ${topic}-${partition} offset ${offset} is in partition ${other} too, so the ` +
+      'order of its records is unknown. Partitions were added, or the producers place keys ' +
+      `differently; ${remedy}`,
     1,
     { code: 'conflict' },
   )

@@ -27,6 +27,9 @@ const READ_OPTIONS: OptionNames<ReadOptions> = {
   signal: true,
 }
 
+/** The start of a partition that a position does not list, because it was added later. */
+const ADDED = { offset: 0 }
+
 /** Returns the position after the records that have been yielded. */
 interface Progress {
   position: () => string | undefined
@@ -99,8 +102,7 @@ async function* readAll(
     partitions:
       partitions &&
       [...new Set(list('partitions', partitions))].map((one) => between('a partition', one, 0)),
-    // A partition that a position does not list was added later.
-    from: resumed === undefined ? from : 'earliest',
+    from: resumed === undefined ? from : ADDED,
     resumed: resumed?.places,
     until: until === undefined ? undefined : offsetSpecOf('until', until),
     onTopic(view) {
@@ -109,18 +111,15 @@ async function* readAll(
       progress.position = () => {
         const length = Math.max(places.length, offsets.length)
         const placeOf = (_: unknown, at: number) =>
-          offsets[at] === undefined ? (places[at] ?? 'earliest') : { offset: offsets[at] }
+          offsets[at] === undefined ? (places[at] ?? ADDED) : { offset: offsets[at] }
         return printPosition({ topicId: view.id, places: Array.from({ length }, placeOf) })
       }
     },
   })
   const { subscription } = reading
   const notePositions = () => {
-    for (const { partition, position, fromOffset, firstOffset } of subscription.claims) {
-      // Retention may move the start of a log before its first record has been fetched.
-      if (position === undefined || (position === firstOffset && offsets[partition] === undefined))
-        continue
-      offsets[partition] = Math.max(position, fromOffset)
+    for (const { partition, position, fromOffset } of subscription.claims) {
+      if (position !== undefined) offsets[partition] = Math.max(position, fromOffset)
     }
   }
   const mayWait = mayWaitFor(topic)

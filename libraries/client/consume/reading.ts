@@ -10,6 +10,7 @@ import { recordBatches } from './record-batches.ts'
 import { Subscription, type SubscriptionOptions } from './subscription.ts'
 
 const BATCH_RECORDS = 500
+export const GAP_REMEDY = 'pass { skipGaps: true }'
 
 export interface ReadingPlan
   extends Pick<
@@ -44,7 +45,7 @@ export class Reading {
     this.subscription = new Subscription(deps.cluster.sibling(), {
       ...rest,
       topics: [topic],
-      gapRemedy: 'pass { skipGaps: true }',
+      gapRemedy: GAP_REMEDY,
       rack: deps.rack,
       drainTimeoutMs: 0,
       outlastsOutages: true,

@@ -2,13 +2,14 @@
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import { UserError } from '../../../base/errors.ts'
 import { decoded } from '../consume/decode.ts'
+import { movedKeyError } from '../consume/key-history.ts'
 import type { ConsumedRecord } from '../fetched-batches.ts'
 import type { Codec } from '../topics/codec.ts'
 import { ownKeyOf, withSortedProperties } from '../topics/own-key.ts'
 import type { Topic } from '../topics/topic.ts'
-import { isOutdated, type Origin } from './table-reader.ts'
 
-export interface StoredRow extends Origin {
+export interface StoredRow {
+  readonly partition: number
   readonly offset: number
   /** The encoded value, with one character per byte. */
   readonly text: string
@@ -18,6 +19,7 @@ export interface StoredRow extends Origin {
 
 /** The heap that a row takes beyond its key and value. */
 const ROW_BYTES = 160
+const MOVED_KEY_REMEDY = 'write the current rows to a new topic, and read that one'
 const NO_HEADERS: ConsumedRecord['headers'] = []
 
 export class Rows<K, V> {
@@ -27,8 +29,8 @@ export class Rows<K, V> {
   readonly #keys: Codec<unknown>
   readonly #bytesMax: number
   #sizeBytes = 0
-  /** The tombstones of the backlog, whose keys may still follow in another partition. */
-  #deleted: Map<string, Origin> | undefined = new Map()
+  /** The partitions of the backlog's tombstones, whose keys may still follow in another one. */
+  #deleted: Map<string, number> | undefined = new Map()
 
   constructor(topic: Topic<K, V>, bytesMax: number) {
     this.#topic = topic
@@ -40,21 +42,22 @@ export class Rows<K, V> {
     return textOf(this.#keys.encode(key))
   }
 
-  /** Throws NotReadyError before it changes anything, or UserError if the table is too large. */
+  /** Throws NotReadyError before it changes anything, and UserError if the table must fail. */
   write(record: ConsumedRecord, onChange: (id: string, before?: StoredRow) => void): void {
-    const { key, value, partition, offset, timestampMs } = record
+    const { key, value, partition, offset } = record
     if (key === null) return
     const id = textOf(ownKeyOf(this.#keys, key, record.headers))
     const last = this.byId.get(id)
-    if (isOutdated(record, last ?? this.#deleted?.get(id))) return
+    const home = last?.partition ?? this.#deleted?.get(id) ?? partition
+    if (home !== partition) throw movedKeyError(record, home, MOVED_KEY_REMEDY)
     const headers = value === null ? NO_HEADERS : this.#prepare(value, record.headers)
     if (last !== undefined) this.#sizeBytes -= id.length + last.text.length + ROW_BYTES
     if (value === null) {
-      this.#deleted?.set(id, { partition, timestampMs })
+      this.#deleted?.set(id, partition)
       if (this.byId.delete(id)) onChange(id, last)
       return
     }
-    this.byId.set(id, { partition, offset, timestampMs, text: textOf(value), headers })
+    this.byId.set(id, { partition, offset, text: textOf(value), headers })
     this.#sizeBytes += id.length + value.length + ROW_BYTES
     onChange(id, last)
     if (this.#sizeBytes <= this.#bytesMax) return
@@ -70,10 +73,10 @@ export class Rows<K, V> {
 
   /** Decodes a row, or a deleted row's key. Throws ProcessingError. */
   decode(id: string, row: StoredRow, isDeleted = false): { key: K; value: V | null } {
-    const { partition, offset, timestampMs, headers } = row
+    const { partition, offset, headers } = row
     const value = isDeleted ? null : bytesOf(row.text)
     const topic = this.#topic.name
-    const raw = { topic, partition, offset, timestampMs, key: bytesOf(id), value, headers }
+    const raw = { topic, partition, offset, timestampMs: 0, key: bytesOf(id), value, headers }
     const record = decoded(raw, this.#topic as Topic<unknown, unknown>)
     return { key: record.key as K, value: record.value as V | null }
   }

@@ -16,16 +16,6 @@ export interface TableReaderOptions extends Omit<FetcherOptions, 'startAt' | 'is
   readonly apply: (records: readonly ConsumedRecord[]) => Promise<void>
 }
 
-/** The record that last wrote or deleted a key. */
-export interface Origin {
-  readonly partition: number
-  readonly timestampMs: number
-}
-
-/** A key that has moved is in two partitions, which are fetched in any order. */
-export const isOutdated = (record: Origin, last: Origin | undefined): boolean =>
-  last !== undefined && last.partition !== record.partition && last.timestampMs > record.timestampMs
-
 export class TableReader {
   readonly fetcher: Fetcher
   readonly #cluster: Cluster

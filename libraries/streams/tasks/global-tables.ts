@@ -2,7 +2,6 @@
 
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import type { ConsumedRecord } from '../../client/fetched-batches.ts'
-import { isOutdated, type Origin } from '../../client/table/table-reader.ts'
 import { MemoryStore } from '../state/memory-store.ts'
 import { rewriterOf } from '../stores/foreign-records.ts'
 import type { SchemaWaiter } from '../stores/schema-codecs.ts'
@@ -10,6 +9,11 @@ import type { Store } from '../stores/store.ts'
 import { type Change, decoded } from '../stores/store-cache.ts'
 import type { Drops } from './drops.ts'
 import type { Queries } from './queries.ts'
+
+interface Origin {
+  readonly partition: number
+  readonly timestampMs: number
+}
 
 type RowRecord = Origin & Pick<ConsumedRecord, 'key' | 'value'>
 
@@ -70,8 +74,10 @@ export class GlobalTables {
       return
     }
     const storeKey = textOf(key)
+    // A key that has moved is in two partitions, whose backlogs are fetched in any order.
     const origins = this.#origins.get(store)
-    if (isOutdated({ partition, timestampMs }, origins?.get(storeKey))) return
+    const last = origins?.get(storeKey)
+    if (last !== undefined && last.partition !== partition && last.timestampMs > timestampMs) return
     origins?.set(storeKey, { partition, timestampMs })
     const kept = value === null ? null : { value: textOf(value), timestampMs }
     rows.write(new Map([[storeKey, kept]]))
