@@ -99,7 +99,7 @@ export async function readCheckpoints(requests: AdminRequests, app: string) {
 /** Yields the committed records of a topic's first partition, and waits for open transactions. */
 async function* entriesOf(requests: AdminRequests, topic: string) {
   const { earliest, latest } = await lookUpRange(requests, { topic, partition: 0 })
-  for (let fromOffset = earliest; fromOffset < latest; ) {
+  for (let fromOffset = earliest; fromOffset < latest;) {
     const { records, abortedTransactions } = await requests.retried(() => {
       return fetchOnce(requests, topic, fromOffset)
     })
