@@ -9,7 +9,7 @@
 import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { BatchReader, FetchedBatches } from '../../client/fetched-batches.ts'
-import { MAX_AHEAD_MS, QUIET_MS } from '../flow/source-options.ts'
+import { QUIET_MS } from '../flow/source-options.ts'
 import type { Node } from '../graph/graph.ts'
 import type { Position, TopicPartition } from '../partition.ts'
 import { Feed, type Highest } from '../time/feed.ts'
@@ -22,7 +22,6 @@ import {
   JUMP_WAIT_MS,
   judge,
   PartitionClock,
-  returnFrom,
   WITNESSES_MAX,
   type Witness,
   type WitnessAt,
@@ -114,8 +113,6 @@ export class Input implements TopicPartition {
   #validMs: EventMs = -1
   /** The records after the current one that have been examined for a jump. */
   readonly #witnesses: Witness[] = []
-  /** The record with which the partition returns from the times of a fast host. */
-  #return: Witness | undefined
   #state: State = 'empty'
   /** Reads the records that follow the current one. */
   readonly #later: InputRecord
@@ -389,7 +386,6 @@ export class Input implements TopicPartition {
     this.buffer?.clear()
     this.#queue.rewind(offset)
     this.#witnesses.length = 0
-    this.#return = undefined
     this.fetches.rewind()
     this.#aheadOffset = -1
     this.#next()
@@ -444,7 +440,7 @@ export class Input implements TopicPartition {
     let timeMs: number | undefined = this.#validMs
     if (isFuture) timeMs = this.#placeOfFuture(isEndKnown)
     else if (this.plan.hasOutliers && timeMs > clockMs + this.plan.jumpMs)
-      timeMs = this.#placeOfJump(clockMs, isEndKnown)
+      timeMs = this.#judge(clockMs, this.#current, isEndKnown, this.#witnessAt)
     if (timeMs === undefined) {
       this.#state = 'undecided'
       return
@@ -500,19 +496,6 @@ export class Input implements TopicPartition {
   /** A future time stays an outlier even if the wall clock passes it while its record waits. */
   #wasFuture(timeMs: number, arrivedMs: WallMs): boolean {
     return this.plan.hasOutliers && this.#clock.wasFuture(timeMs, arrivedMs) && this.#hasWallClock
-  }
-
-  /** Like `#judge` for the current record, but also looks for a return after many confirmations. */
-  #placeOfJump(clockMs: ProgressMs, isEndKnown: boolean): number | undefined {
-    const { jumpMs, isOnlyWindowed, isJudged } = this.plan
-    const { offset = -1, timeMs: returnMs = 0 } = this.#return ?? {}
-    if (this.record.offset < offset && this.#validMs > returnMs + jumpMs) return clockMs
-    const timeMs = this.#judge(clockMs, this.#current, isEndKnown, this.#witnessAt)
-    if (timeMs !== this.#validMs || !isOnlyWindowed || !isJudged) return timeMs
-    const found = returnFrom(clockMs, timeMs, { jumpMs, aheadMsMax: MAX_AHEAD_MS }, this.#witnessAt)
-    if (found === undefined && !(isEndKnown && this.fetches.isAtEnd(this.readTo))) return undefined
-    this.#return = found ?? undefined
-    return found ? clockMs : timeMs
   }
 
   /** Returns the time to which a past time moves the clock, or undefined until it has witnesses. */

@@ -1,8 +1,5 @@
 /** Tests that a wrong timestamp affects only its own record. */
-
 import assert from 'node:assert/strict'
-import { SimRandom } from '../../../base/sim/random.ts'
-import { seeds } from '../../../base/testing/test-run.ts'
 import { app, type Builder, json, session, string, topic, tumbling } from '../app.ts'
 import { type Driver, driver } from '../testing/driver.ts'
 
@@ -77,16 +74,30 @@ describe('a record that is ahead of its partition', () => {
     })
   }
 
-  for (const seed of seeds(8, 1)) {
-    it(`is ignored by the clock if a fast host wrote alone (seed ${seed})`, async () => {
-      const random = new SimRandom(`fast ${seed}`)
-      const [at, count] = [random.pick([0, 20, 200]), random.pick([33, 40, 500, 5000])]
-      const aheadMs = random.between(2 * MINUTE, 50 * MINUTE)
-      const fast = every(count, random.between(1, 10), NOW_MS + at * SECOND + aheadMs)
-      const rows = every(300, SECOND).toSpliced(at, 0, ...fast)
-      const d = await backlog(counting(), [...rows, LAST])
-      assert.equal(sumOf(d), 300 + count)
-      assert.deepEqual(d.log, [])
+  for (const count of [31, 32, 500]) {
+    it(`fires the timers in a real gap, even if ${count} delayed records follow`, async () => {
+      const unpaid: Build = (t) =>
+        t
+          .stream(events)
+          .each(
+            'match',
+            { emits: json<number>(), onTimer: ({ emit }) => emit(1) },
+            (isOrder, { timer }) => (isOrder ? timer.in('10m') : timer.cancel()),
+          )
+          .window(tumbling('1h', { grace: '5s' }))
+          .count('unpaid')
+          .final()
+          .to(out, () => 'n')
+      const payments = (key: string, length: number, minute: number) =>
+        Array.from({ length }, (_, at): Row => [key, NOW_MS + minute * MINUTE + at, 0])
+      const d = await backlog(unpaid, [
+        ['a', NOW_MS, 1],
+        ...payments('a', 41, 20),
+        ...payments('delayed', count, 5),
+        ...payments('other', 40, 21),
+        ['end', NOW_MS + 9 * DAY, 0],
+      ])
+      assert.equal(sumOf(d), 1)
     })
   }
 

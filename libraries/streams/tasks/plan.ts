@@ -55,8 +55,6 @@ export interface InputPlan {
    * timers, it takes a long run, or a punctual record before delayed ones would miss its row.
    */
   readonly isJudged: boolean
-  /** Whether its records can be late for a window, and no lookup depends on their place. */
-  readonly isOnlyWindowed: boolean
   /** Whether it is a stream whose records look up rows. */
   readonly isLookingUp: boolean
   /** A step in time up to this size is no jump, because the first timed operators all accept it. */
@@ -213,7 +211,6 @@ function inputPlanner(
 ): (topic: string) => InputPlan {
   const upstreamOf = (nodes: readonly Node[]) => reachable(nodes, (one) => flow.feeding(one))
   const beforeTimed = upstreamOf(flow.nodes.filter(({ timing }) => timing !== undefined))
-  const beforeWindows = upstreamOf(flow.nodes.filter(({ timing }) => timing?.graceMs !== undefined))
   const beforeTables = upstreamOf(flow.nodes.flatMap(tablesOf))
   const beforeLookups = upstreamOf(flow.nodes.filter((node) => tablesOf(node).length > 0))
   // A row takes effect before the records that have the same time.
@@ -251,8 +248,6 @@ function inputPlanner(
       hasOutliers: hasOrder && (isFollowed || mayLoop || nodes.some(flow.needsOrder)),
       isJudged: hasOrder && !isOnlyLookingUp && !isUnordered(first),
       isLookingUp,
-      isOnlyWindowed:
-        nodes.some((node) => beforeWindows.has(node)) && !isLookingUp && !isRow(topic),
       jumpMs: Math.max(JUMP_MS, graceMsOf(flow, nodes)),
       isTimed,
       isFollowed,

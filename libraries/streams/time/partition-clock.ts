@@ -5,19 +5,17 @@
  * A time that is ahead of the wall clock never moves the clock. Any other time does, unless it is
  * a jump, more than `jumpMs` ahead of the clock, from which the records that follow it return.
  * These are its witnesses. A stream with lookups, but without windows or timers, accepts a jump
- * unless a long run of records returns from it. In a stream with windows, but without lookups, such
- * a run also disproves a jump that many records have confirmed.
+ * unless a long run of records returns from it.
  */
 import { assert } from '../../../base/assert.ts'
 import type { EventMs, ProgressMs, WallMs } from './stamp.ts'
 
 /** Clocks that differ by up to this much agree. */
 export const JUMP_MS = 10_000
-/** This many witnesses make a jump real, unless as many in a row return from it later. */
+/** This many witnesses make a jump real, so a longer run of outliers is taken for a gap. */
 export const CONFIRMATIONS = 32
 /** The limits on the records after a jump that are examined. */
 export const WITNESSES_MAX = 256
-const RETURN_WITNESSES_MAX = 10_000
 const WITNESS_BYTES_MAX = 4 * 1024 * 1024
 /** How long a sudden jump at the end of its partition waits for witnesses. */
 export const JUMP_WAIT_MS = 5000
@@ -91,35 +89,6 @@ export function hasRunBefore(timeMs: number, witnessAt: WitnessAt): boolean | un
     if (runLength === CONFIRMATIONS) return true
   }
   return false
-}
-
-/**
- * Finds the end of the records that a fast host has written alone: the first of many witnesses in a
- * row that return from a jump by at most `aheadMsMax`. Returns null if there is none, and undefined
- * if the witnesses run out first.
- */
-export function returnFrom(
-  clockMs: ProgressMs,
-  timeMs: EventMs,
-  { jumpMs, aheadMsMax }: { readonly jumpMs: number; readonly aheadMsMax: number },
-  witnessAt: WitnessAt,
-): Witness | null | undefined {
-  const fromMs = Math.max(0, clockMs - jumpMs, timeMs - aheadMsMax)
-  // Once the fast host has advanced by its lead, punctual records have reached the jump too.
-  const toMs = timeMs + Math.min(timeMs - clockMs, aheadMsMax)
-  let [runLength, sizeBytes] = [0, 0]
-  let first: Witness | undefined
-  for (let at = 0; at < RETURN_WITNESSES_MAX && sizeBytes < WITNESS_BYTES_MAX; at++) {
-    const witness = witnessAt(at)
-    if (witness === undefined) return undefined
-    if (witness.timeMs > toMs) break
-    sizeBytes += witness.sizeBytes
-    if (witness.timeMs < fromMs) continue
-    runLength = witness.timeMs < timeMs - jumpMs ? runLength + 1 : 0
-    if (runLength === 1) first = witness
-    if (runLength === CONFIRMATIONS) return first
-  }
-  return null
 }
 
 /** Consecutive records from the future: when the first arrived, and the first and last time. */
