@@ -119,6 +119,22 @@ describe('libraries/streams/state/store-opener', () => {
     return names.filter((name) => /\.(log|ldb)$/.test(name)).map((name) => join(root, name))
   }
 
+  it('discards an old copy whose topic continues past the committed offset', async () => {
+    const committed = log.records.length
+    const contentAfter = async (hours: number) => {
+      clock = new VirtualClock(hours * HOUR_MS)
+      const { stores } = real()
+      const content = await contentOf(await stores.open(SOURCE, 0, committed))
+      await stores.close()
+      return content
+    }
+    assert.equal((await contentAfter(0))['k1'], '1')
+    // Compaction has removed the row and its tombstone.
+    log.records[1] = ['k0', { value: '0', timestampMs: 0 }]
+    log.add('k0', 'later')
+    assert.equal((await contentAfter(24))['k1'], undefined)
+  })
+
   it('reads only the changelog records that are missing on disk', async () => {
     const first = real()
     const store = await first.open()

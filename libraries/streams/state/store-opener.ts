@@ -183,13 +183,14 @@ export class StoreOpener {
     if (place.found === undefined || this.#lossesOf(opening) > 0) return undefined
     if (opening.source.isRebuilt === true) return undefined
     const ageMsMax = await opening.changelog.copyAgeMsMax()
+    const logEnd = opening.isWhole ? opening.end : await opening.changelog.end()
     let kv: Kv | undefined
     let why: string | undefined
     try {
       kv = await this.#deps.kv.open(place.found, { isChecked: true })
       const position = await readPosition(kv)
       if (position !== undefined && position.offset !== UNCOMMITTED) {
-        why = this.#whyNot(position, opening, ageMsMax)
+        why = this.#whyNot(position, opening, ageMsMax, logEnd)
         if (why === undefined) return { kv, position }
       }
     } catch (error) {
@@ -215,6 +216,7 @@ export class StoreOpener {
     { changelog: id, offset, atMs }: DiskPosition,
     { name, changelog, start, end, isWhole }: Opening,
     ageMsMax: number,
+    logEnd: number,
   ): string | undefined {
     if (id !== changelog.id) return 'belongs to an earlier changelog topic or store format'
     // Without topic IDs, a changelog that was deleted and written again looks the same.
@@ -228,7 +230,7 @@ export class StoreOpener {
     }
     if (offset > end) return 'is ahead of the committed offset'
     if (offset < start) return 'is older than the start of its changelog'
-    if (offset === end || this.#deps.clock.nowMs() - atMs < ageMsMax) return undefined
+    if (offset === logEnd || this.#deps.clock.nowMs() - atMs < ageMsMax) return undefined
     return "is about as old as its changelog's delete.retention.ms, so tombstones may be missing"
   }
 
