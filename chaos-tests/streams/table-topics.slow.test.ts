@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { AUTHORIZER } from '../../kafka/config/security.ts'
 import { readConfigs, writeConfigs } from '../../libraries/client/admin/setup.ts'
 import { connect } from '../../libraries/client/client.ts'
-import { app, json, string, topic } from '../../libraries/streams/app.ts'
+import { type App, app, json, string, topic } from '../../libraries/streams/app.ts'
 import { startCluster } from '../../testing/cluster.ts'
-import { Site } from './backlog/site.ts'
+import { Site, type Written } from './backlog/site.ts'
 
 const numbers = (name: string) => topic(name, { key: string, value: json<number>() })
 const COMPACT = { 'cleanup.policy': 'compact' }
@@ -46,25 +46,59 @@ describe('a table whose tombstones were compacted while it was stopped', () => {
       worth.updates({ every: 'record' }).to(numbers('out'))
     })
 
+  /** Runs a program, and then deletes a row for longer than its tombstone remains. */
+  async function missTombstone(site: Site, build: () => App, backlog: Written[] = []) {
+    const eager = { [LAG]: '1000', 'segment.ms': '500', 'delete.retention.ms': '5000' }
+    await site.create('items', 1, { ...COMPACT, ...eager })
+    for (const name of ['orders', 'out']) await site.create(name, 1)
+    const rows = { erased: 40, kept: 100, changed: 1, later: 1000 }
+    await site.write(
+      'items',
+      Object.entries(rows).map(([key, value]) => ({ key, value })),
+    )
+    await site.start('a', build)
+    await site.runFor(2000)
+    await site.stop('a')
+    if (backlog.length > 0) await site.write('orders', backlog)
+    await site.write('items', [{ key: 'erased', value: null }])
+    for (let left = 6; left > 0; left--) {
+      await site.runFor(20_000)
+      await site.write('items', [{ key: 'changed', value: 2 }])
+    }
+    assert.ok((await site.read('items', 1)).every(([key]) => key !== 'erased'))
+  }
+
+  for (const isAccepted of [false, true]) {
+    const choice = isAccepted ? 'it is accepted' : 'the tombstone is written again'
+    it(`stops before a lookup until ${choice}`, () =>
+      Site.play('looked up', async (site) => {
+        const billing = () =>
+          app('shop', (t) => {
+            t.stream(numbers('orders'))
+              .leftLookup(t.table('items', numbers('items')), (_, price) => price ?? 0)
+              .to(numbers('out'))
+          })
+        await missTombstone(site, billing, [{ key: 'erased', value: 1 }])
+        for (const name of ['a', 'b']) {
+          const stopped = site.launch(name, billing).then((run) => run.finished)
+          const message = stopped.then(() => 'closed', String)
+          await site.runFor(10_000)
+          assert.match(await Promise.race([message, 'running']), /keys erased.*accept: \['items'\]/)
+          await site.all.ask(site.running.get(name)!.end())
+          site.running.delete(name)
+        }
+        if (!isAccepted) await site.write('items', [{ key: 'erased', value: null }])
+        await site.start('c', () => Object.assign(billing(), isAccepted && { accepted: ['items'] }))
+        await site.runFor(2000)
+        await site.write('orders', [{ key: 'erased', value: 1 }])
+        const prices = (await site.read('out', 2)).map(([, price]) => price)
+        assert.deepEqual(prices, [isAccepted ? 0 : 40, 0])
+      }))
+  }
+
   it('retracts the deleted rows, and keeps the others', () =>
     Site.play('tombstones', async (site) => {
-      const eager = { [LAG]: '1000', 'segment.ms': '500', 'delete.retention.ms': '5000' }
-      await site.create('items', 1, { ...COMPACT, ...eager })
-      await site.create('out', 1)
-      const rows = { erased: 40, kept: 100, changed: 1, later: 1000 }
-      await site.write(
-        'items',
-        Object.entries(rows).map(([key, value]) => ({ key, value })),
-      )
-      await site.start('a', shop)
-      await site.runFor(2000)
-      await site.stop('a')
-      await site.write('items', [{ key: 'erased', value: null }])
-      for (let left = 6; left > 0; left--) {
-        await site.runFor(20_000)
-        await site.write('items', [{ key: 'changed', value: 2 }])
-      }
-      assert.ok((await site.read('items', 1)).every(([key]) => key !== 'erased'))
+      await missTombstone(site, shop)
       await site.write('items', [{ key: 'later', value: null }])
       await site.start('b', shop)
       await site.runFor(2000)

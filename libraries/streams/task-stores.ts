@@ -5,6 +5,7 @@ import { conflict } from '../client/admin/stream-apps.ts'
 import type { Log } from '../client/observe/log.ts'
 import { isPlainJson } from '../client/topics/codec.ts'
 import { operatorOf, rejectDoubts } from './doubts.ts'
+import { Dataflow, reachable } from './graph/dataflow.ts'
 import type { Definition } from './graph/definition.ts'
 import type { Backfill, LoadedStore, Node } from './graph/graph.ts'
 import type { Position } from './partition.ts'
@@ -27,6 +28,7 @@ import { builtKeyOf, followerIn, type Topology, topologyTopicOf } from './topolo
 
 /** The samples are noted in the metadata of an offset, which is limited to 4 KiB. */
 const SAMPLES_MAX = 12
+const KEYS_SHOWN_MAX = 20
 
 export interface StoreAccess {
   /** Restores a store up to the changelog offset `end`, or to the end of the changelog. */
@@ -232,9 +234,11 @@ async function loadTable(access: StoreAccess, app: Definition, store: Store, pos
   // The changelog can have the rows of an earlier topic of this name, whose offsets are gone.
   if (offset === 0) return loadWithStaleRows(access, source, backup, partition)
   if (await hasCurrentChangelog(access, store, position)) {
-    if (await access.mayLackTombstones?.(source, position))
-      return loadWithStaleRows(access, allKeysSourceOf(source), backup, partition)
-    return { committed: await access.open(backup, partition) }
+    if (!(await access.mayLackTombstones?.(source, position)))
+      return { committed: await access.open(backup, partition) }
+    const loaded = await loadWithStaleRows(access, allKeysSourceOf(source), backup, partition)
+    rejectUntimedDeletions(app, store, position, loaded)
+    return loaded
   }
   const rows = new Map<string, StoredValue | null>()
   const onGap = () => rejectLostRows(access, app, store, position)
@@ -263,6 +267,31 @@ export async function hasCurrentChangelog(
   if (loggedAs !== undefined) return loggedAs === store.name
   const backup = { name: store.name, changelog: access.backupOf(store)! }
   return !access.isCompacted(topic) && !(await access.isEmpty(backup, partition))
+}
+
+/**
+ * The time of a deletion is lost with its tombstone. Throws UserError if lookups, windows or timers
+ * would depend on it. Other operators follow the current rows, so they only retract the row.
+ */
+function rejectUntimedDeletions(
+  app: Definition,
+  store: Store,
+  { topic, partition }: Position,
+  { staleRows = [] }: LoadedStore,
+): void {
+  if (staleRows.length === 0) return
+  const flow = new Dataflow(app.parts)
+  const timed = flow.nodes.filter(({ lookedUp, timing }) => (lookedUp ?? timing) !== undefined)
+  const upstream = reachable(timed, (node) => flow.dependencies(node))
+  if (![...upstream].some((node) => node.store === store)) return
+  const keys = staleRows.slice(0, KEYS_SHOWN_MAX).map(([key]) => bytesOf(key).toString())
+  const more = staleRows.length - keys.length
+  const text =
+    `table ${store.name} has missed the tombstones of the keys ${keys.join(', ')}` +
+    `${more > 0 ? ` and ${more} more` : ''} in ${topic}-${partition}, and its results depend on ` +
+    'when those rows were deleted. Write the tombstones again to keep the rows for the records ' +
+    'that are waiting, or accept the table to delete the rows before those records'
+  rejectDoubts(app, [{ name: store.name, text }])
 }
 
 /** Describes a store that has every key for which a topic has a record, even a tombstone. */

@@ -51,6 +51,8 @@ export interface Node {
   readonly inputs: readonly Edge[]
   /** The tables that the node joins against. */
   readonly reads?: readonly Node[]
+  /** The table, which can be global, in which the records of a stream look up their rows. */
+  readonly lookedUp?: Node
   readonly source?: Source
   readonly store?: Store
   /** The topic that the node writes to. */

@@ -39,6 +39,7 @@ export function lookup(input: Edge, table: Node, { by, wait, isLeft, join }: Loo
     name: table.name!,
     inputs: [input],
     reads: isGlobal(table) ? [] : [table],
+    lookedUp: table,
     open(task, out) {
       const forward = out('results')
       return (key, value, timestampMs) => {
