@@ -33,12 +33,16 @@ export function topic<K, V>(
   checkTopicName(name)
   checkOptionNames('topic()', codecs, { key: true, value: true })
   for (const [field, codec] of Object.entries({ value: undefined, ...(codecs as object) })) {
-    const { encode, decode } = (codec ?? {}) as Partial<Codec<unknown>>
-    if (typeof encode === 'function' && typeof decode === 'function') continue
-    if (field === 'key' && codec === undefined) continue
-    throw new UserError(`the ${field} of topic ${name} must be a codec, such as string or json()`)
+    if (field !== 'key' || codec !== undefined) expectCodec(`the ${field} of topic ${name}`, codec)
   }
   return { name, key: codecs.key && keyCodecOf(codecs.key), value: codecs.value }
+}
+
+/** Throws UserError unless the value is a codec. `what` names the option that has it. */
+export function expectCodec(what: string, value: unknown): void {
+  const { encode, decode } = (value ?? {}) as Partial<Codec<unknown>>
+  if (typeof encode === 'function' && typeof decode === 'function') return
+  throw new UserError(`${what} must be a codec, such as string or json()`)
 }
 
 /** Throws UserError unless the value is a topic. `what` names the function that received it. */

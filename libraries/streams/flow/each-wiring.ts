@@ -4,7 +4,7 @@ import { checkOptionNames } from '../../../base/option-names.ts'
 import type { ConsumedRecord } from '../../client/fetched-batches.ts'
 import { durationMs } from '../../client/options/duration.ts'
 import { type Codec, string } from '../../client/topics/codec.ts'
-import type { Topic } from '../../client/topics/topic.ts'
+import { expectCodec, expectTopic, type Topic } from '../../client/topics/topic.ts'
 import type { Edge, Node } from '../graph/graph.ts'
 import type { StoredValue } from '../state/committed-store.ts'
 import { type EachSpec, each, timersOf, type Undecoded } from './calls/each.ts'
@@ -38,6 +38,7 @@ export function eachOfTopics(
   const topics = isOne ? [[undefined, from as AnyTopic] as const] : Object.entries(from as Topics)
   if (topics.length === 0) throw new UserError(`${name} must read at least one topic`)
   const edges = topics.map(([label, topic]): Edge => {
+    expectTopic(label === undefined ? name : `input ${label} of ${name}`, topic)
     const source = { ...sourceOf(topic, false, options), handler: name }
     const { time } = source
     const node: Node = {
@@ -76,6 +77,8 @@ export function addEach(
 ): object {
   const { state: codec, ttl, onTimer, emits } = options
   const policy = policyOf(name, options)
+  if (codec !== undefined) expectCodec(`the option state of ${name}`, codec)
+  if (emits !== undefined) expectCodec(`the option emits of ${name}`, emits)
   if (key === undefined && (codec !== undefined || onTimer !== undefined)) {
     throw new UserError(
       `${name} has per-key ${codec === undefined ? 'timers' : 'state'}, but ${keyless} has no ` +

@@ -217,6 +217,18 @@ describe('libraries/streams/app', () => {
       () => app('shop', (t) => t.each('a', unkeyed, state, nothing)),
       /names has no key codec/,
     )
+    assert.throws(
+      () => app('shop', (t) => t.each('a', names, { state: { n: json() } } as never, nothing)),
+      /option state of a must be a codec/,
+    )
+    assert.throws(
+      () => app('shop', (t) => t.each('a', names, { emits: json } as never, nothing)),
+      /option emits of a must be a codec/,
+    )
+    assert.throws(
+      () => app('shop', (t) => t.each('a', { order: t.stream(names) } as never, state, nothing)),
+      /input order of a needs a topic/,
+    )
   })
 
   it('rejects invalid programs at compile time', () => {
