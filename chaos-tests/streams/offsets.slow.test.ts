@@ -12,7 +12,15 @@ import { applyWholeReset } from '../../libraries/client/admin/offsets.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { PARTITIONERS } from '../../libraries/client/partitioner.ts'
-import { type App, app, json, string, topic } from '../../libraries/streams/app.ts'
+import {
+  type App,
+  app,
+  type HandlerState,
+  json,
+  string,
+  type Table,
+  topic,
+} from '../../libraries/streams/app.ts'
 import type { Run } from '../../libraries/streams/run.ts'
 import { Site } from './backlog/site.ts'
 
@@ -70,7 +78,10 @@ class Stage {
   }
 
   /** Runs a program on a new machine, compares its sums, and stops it. */
-  async expect(program: ReturnType<typeof meter>, total = this.total): Promise<void> {
+  async expect(
+    program: App<{ sums: Table<string, number> | HandlerState<string, number> }>,
+    total = this.total,
+  ): Promise<void> {
     const name = `host-${this.#starts++}`
     const run = await this.site.start(name, () => program)
     this.lastRun = run
@@ -467,6 +478,28 @@ describe('the advice for an application that cannot continue', () => {
       await assert.rejects(stage.checkReset(), /usage-0 before offset 7 were deleted/)
     }))
 
+  for (const global of [false, true]) {
+    it(`considers the earlier rows that a stream has looked up, global ${global}`, () =>
+      play('lookup', 1, async (stage) => {
+        await stage.site.create('prices', 1, { 'cleanup.policy': 'compact' })
+        const prices = KEYS.map((key) => ({ key, value: 1 }))
+        await stage.site.write('prices', prices)
+        await stage.site.runFor(1000)
+        await stage.write(5)
+        const billing = app('meter', (t) => {
+          const rows = numbers('prices')
+          const table = global ? t.table('rows', rows, { global }) : t.table('rows', rows)
+          const billed = t.stream(usage).lookup(table as never, (n, price) => n * Number(price))
+          const keyed = billed.keyBy('by-key', (_, key) => key, string, json<number>())
+          return { sums: keyed.reduce('sums', (a, b) => a + b) }
+        })
+        await stage.expect(billing)
+        await assert.rejects(stage.checkReset(), /looked up prices, which is compacted/)
+        await stage.expect(meter(true))
+        await assert.rejects(stage.checkReset(), /looked up prices, which is compacted/)
+      }))
+  }
+
   it('considers an input whose offsets were deleted', () =>
     play('partial', 1, async (stage) => {
       const merged = app('meter', (t) => {
@@ -550,5 +583,89 @@ describe('an input that gains partitions', () => {
       await stage.write(5)
       await stage.expect(meter(false, 'meter', { partitioner: 'any' }))
       await stage.expectStop(rekeyed(), /sums .* no known partitioner/)
+    }))
+
+  it('cannot keep state of which one key is pinned, and is not advised to', () =>
+    play('pinned', 3, async (stage) => {
+      const { site, admin } = stage
+      const pinning = meter(false, 'meter', { partitioner: 'any' })
+      await stage.write(1)
+      const many = Array.from({ length: 200 }, (_, at) => ({ key: `key-${at}`, value: 1 }))
+      await site.write('usage', many)
+      await stage.expect(pinning)
+      const partition = (PARTITIONERS['java']!(Buffer.from('tenant'), 3)! + 1) % 3
+      await site.write('usage', [{ key: 'tenant', value: 1, partition }])
+      await stage.expect(pinning)
+      await stage.expectStop(rekeyed(), /sums .* no known partitioner/)
+      const advice = await stage.ask(admin.createPartitions('usage', 5)).then(() => '', String)
+      assert.match(advice, /partitioner 'any'.*streams reset meter/)
+      assert.doesNotMatch(advice, /accept/)
+      await stage.expect(pinning)
+      await stage.grow(5)
+      await stage.write(1)
+      await stage.expectStop(pinning, /partitioner 'any'.*keyBy.*under a new name/)
+      await stage.expect(meter(true, 'meter-2'))
+    }))
+
+  it('keeps the state of a handler of several topics', () =>
+    play('handler', 3, async (stage) => {
+      const { site, admin } = stage
+      const state = json<number>()
+      const before = app('meter', (t) => {
+        const handler = t.each('sums', { usage, out }, { state }, ({ value }, { state }) => {
+          state.set((state.get() ?? 0) + value)
+        })
+        return { sums: handler.state }
+      })
+      const after = app('meter', (t) => {
+        const [first, second] = [usage, out].map((one) => {
+          return t.stream(one).keyBy(`by-${one.name}`, (_, key) => key, string)
+        })
+        const handler = first!.merge(second!).each('sums', { state }, (value, { state }) => {
+          state.set((state.get() ?? 0) + value)
+        })
+        return { sums: handler.state }
+      })
+      const write = async () => {
+        await stage.write(1)
+        const round = KEYS.map((key) => ({ key, value: 1 }))
+        await site.write('out', round)
+      }
+      await write()
+      await stage.expect(before, 2)
+      await assert.rejects(stage.ask(admin.createPartitions('usage', 5)), /t\.each.*merge/)
+      await write()
+      await stage.expect(Object.assign(after, { accepted: ['sums'] }), 4)
+      await stage.ask(admin.createPartitions('usage', 5))
+      await site.runFor(1000)
+      await write()
+      await stage.expect(after, 6)
+    }))
+
+  for (const partitioner of ['java', 'librdkafka'] as const) {
+    it(`stores a form that only Java's placement leaves unchanged, with ${partitioner}`, () =>
+      play('form', 3, async (stage) => {
+        // A library that cannot inherit a partitioner rejects a store whose form has changed.
+        const form = () => stage.lastRun!.topology.topology['sums']!.form
+        stage.partitionOf = (key, count) => PARTITIONERS[partitioner]!(Buffer.from(key), count)!
+        await stage.write(1)
+        await stage.expect(meter())
+        const before = form()
+        for (const program of [rekeyed(), meter(true)]) {
+          await stage.expect(program)
+          assert.equal(form() === before, partitioner === 'java')
+        }
+      }))
+  }
+
+  it('is read to its end after a release that wrote no checkpoints', () =>
+    play('added', 1, async (stage) => {
+      await stage.write(2)
+      await stage.expect(meter(true))
+      await stage.forgetCheckpoints()
+      await stage.ask(stage.admin.createPartitions('usage', 3))
+      await stage.site.runFor(1000)
+      await stage.write(1)
+      await stage.expect(meter(true))
     }))
 })

@@ -130,7 +130,7 @@ export class PartitionerChoice {
   }
 
   #fits(name: PartitionerName, sample: Sample): boolean {
-    return fits(name, sample, this.#count)
+    return [...sample].every(([key, at]) => partitionBy(name, bytesOf(key), this.#count) === at)
   }
 
   #isAmbiguous(sample: Sample): boolean {
@@ -154,19 +154,22 @@ export function partitionerKeyOf(cluster: Cluster, topic: string): string {
   return `partitioner ${topic} ${cluster.known(topic)?.id}`
 }
 
-export function fits(name: PartitionerName, sample: Sample, count: number): boolean {
-  return [...sample].every(([key, at]) => partitionBy(name, bytesOf(key), count) === at)
+/** Whether a store has a changelog whose entries show the record keys that placed them. */
+export async function hasPlacedKeys(cluster: Cluster, store: Store): Promise<boolean> {
+  const { isCopy, isPlaced, kind, changelog } = store
+  if (isCopy || !isPlaced || kind === 'subscriptions' || kind === 'join') return false
+  return cluster.known(changelog) !== undefined || topicExists(cluster, changelog)
 }
 
-/** Samples the record keys in a store's changelog, if its entries show them. */
-export async function sampleState(cluster: Cluster, store: Store): Promise<Sample> {
-  const { isCopy, isPlaced, kind, changelog } = store
-  if (isCopy || !isPlaced || kind === 'subscriptions' || kind === 'join') return new Map()
-  if (!cluster.known(changelog) && !(await topicExists(cluster, changelog))) return new Map()
-  return sampleOf(cluster, changelog, (key) => {
-    const own = storeKey(kind, key)
-    return own === CLOCK_KEY ? undefined : own?.slice(PREFIX[kind])
-  })
+/** Returns the record key in the key of a changelog entry, if it has one. */
+export function recordKeyOf({ kind }: Store, key: string): string | undefined {
+  const own = storeKey(kind, key)
+  return own === CLOCK_KEY ? undefined : own?.slice(PREFIX[kind])
+}
+
+async function sampleState(cluster: Cluster, store: Store): Promise<Sample> {
+  if (!(await hasPlacedKeys(cluster, store))) return new Map()
+  return sampleOf(cluster, store.changelog, (key) => recordKeyOf(store, key))
 }
 
 async function sampleOf(

@@ -3,12 +3,19 @@
  * partitions. The new repartition topic must put each key where the producers of the input did.
  */
 
+import { bytesOf } from '../../base/byte-text.ts'
 import { isRepartitionTopic } from '../client/admin/stream-topics.ts'
 import type { Cluster } from '../client/cluster.ts'
 import type { Definition } from './graph/definition.ts'
 import { type Part, topicsOf } from './graph/graph.ts'
-import { type PartitionerName, placedTopicsOf } from './graph/partitioners.ts'
-import { fits, partitionerKeyOf, type StoredNotes, sampleState } from './partitioner-choice.ts'
+import { type PartitionerName, partitionBy, placedTopicsOf } from './graph/partitioners.ts'
+import {
+  hasPlacedKeys,
+  partitionerKeyOf,
+  recordKeyOf,
+  type StoredNotes,
+} from './partitioner-choice.ts'
+import { TopicChangelog } from './state/changelog.ts'
 import { StateError } from './state-error.ts'
 import type { Topology } from './topology.ts'
 
@@ -48,6 +55,7 @@ function formerInputsOf(app: Definition, { stores }: Part, stored: Topology): st
   return topics.filter((topic) => !isRepartitionTopic(app.name, topic))
 }
 
+/** Returns the first partitioner that fits every key. A producer may have pinned only a few. */
 async function fitting(
   cluster: Cluster,
   { stores }: Part,
@@ -56,14 +64,22 @@ async function fitting(
 ): Promise<PartitionerName> {
   let left = candidates
   for (const { store } of stores) {
-    if (!Object.hasOwn(stored, store!.name)) continue
-    const sample = await sampleState(cluster, store!)
-    const count = cluster.known(store!.changelog)?.partitions.length ?? 1
-    left = left.filter((name) => fits(name, sample, count))
+    if (!Object.hasOwn(stored, store!.name) || !(await hasPlacedKeys(cluster, store!))) continue
+    const source = { name: store!.name, changelog: store!.changelog }
+    const count = (await cluster.topic(source.changelog)).partitions.length
+    for (let at = 0; at < count; at++) {
+      const log = await TopicChangelog.open(cluster, source, at, async () => {})
+      for await (const { changes } of log.read(await log.start(), await log.end())) {
+        const keys = [...changes.keys()].flatMap((key) => recordKeyOf(store!, key) ?? [])
+        left = left.filter((one) =>
+          keys.every((key) => partitionBy(one, bytesOf(key), count) === at),
+        )
+      }
+    }
     if (left.length > 0) continue
     throw new StateError(
       `the keys of ${store!.name} were placed by no known partitioner, so the records of a keyBy ` +
-        `would miss their state; remove the keyBy`,
+        `would miss their state; remove the keyBy, or keep it and build the state again`,
     )
   }
   return left[0]!

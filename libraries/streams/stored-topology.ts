@@ -43,6 +43,7 @@ import {
   stateTopicsOf,
   type Topology,
   topologyTopicOf,
+  withInherited,
 } from './topology.ts'
 
 const KEY = 'topology'
@@ -111,7 +112,7 @@ export class StoredTopology {
     this.#noteFirstCounts(positions)
     const starts = await this.#startsOf(stored, positions)
     this.topology = {
-      ...next,
+      ...withInherited(app.name, next, this.inherited),
       ...starts,
       ...(hasState(app) && { [CHECKPOINTS]: CHECKPOINT_STORE }),
     }
@@ -139,10 +140,8 @@ export class StoredTopology {
     const inputs = inputsOf(app).filter((topic) => !this.#isOwn(topic))
     checkpoints.checkPresent(positions, inputs)
     const isChecked = hasCheckpoints && CHECKPOINTS in stored
-    const isTrusted = (all: readonly GroupPosition[]) => {
-      const outer = all.filter(({ topic }) => !this.#isOwn(topic))
-      return isChecked ? outer.length > 0 : this.#areUnmoved(outer, stored)
-    }
+    const isTrusted = (all: readonly GroupPosition[]) =>
+      isChecked ? all.some(({ topic }) => !this.#isOwn(topic)) : this.#areUnmoved(all, stored)
     if (isTrusted(positions) || !checkpoints.isEmpty) return positions
     for (const { store } of app.parts.flatMap(({ stores }) => stores)) {
       if (store!.isCopy || !(await this.#hasEntries(store!.changelog))) continue
@@ -159,15 +158,20 @@ export class StoredTopology {
   }
 
   /** Without checkpoints, nothing tells in which direction a tool has moved an offset. */
-  #areUnmoved(positions: readonly GroupPosition[], stored: Topology): boolean {
+  #areUnmoved(all: readonly GroupPosition[], stored: Topology): boolean {
+    const positions = all.filter(({ topic }) => !this.#isOwn(topic))
     const current = Object.values(stored).filter(({ isRemoved }) => !isRemoved)
     const needed = current.flatMap(({ keys, sources }) => sources ?? keys.split(', '))
     const isMissing = (topic: string) => !positions.some((one) => one.topic === topic)
     if (needed.some((topic) => this.#isStream(topic) && isMissing(topic))) return false
     const read = positions.filter(({ topic }) => inputsOf(this.#app).includes(topic))
+    // The coordinator sets an added partition to 0. Repartition topics keep the original count.
+    const own = all.filter(({ topic }) => this.#isOwn(topic))
+    const isAdded = ({ partition, offset }: Position) =>
+      offset === 0 && own.length > 0 && own.every((one) => one.partition < partition)
     // Without transactions, an instance commits no metadata for a partition that has no records.
     return positions.some(({ hasTransactionalId }) => hasTransactionalId)
-      ? read.every(({ hasMetadata }) => hasMetadata)
+      ? read.every((one) => one.hasMetadata || isAdded(one))
       : positions.some(({ hasMetadata }) => hasMetadata)
   }
 

@@ -1,13 +1,14 @@
 /** Validates an application's topics and creates its internal topics. */
 
 import { topicExists } from '../client/admin/setup.ts'
-import { conflict, KEY_BY_ADVICE } from '../client/admin/stream-apps.ts'
+import { ANY_ADVICE, conflict, KEY_BY_ADVICE } from '../client/admin/stream-apps.ts'
 import { CHECKPOINTS_SUFFIX } from '../client/admin/stream-topics.ts'
 import { hasHiddenSettings } from '../client/admin/topic-setting.ts'
 import type { Cluster, TopicOptions } from '../client/cluster.ts'
 import { deadlinesOf } from './erasure.ts'
 import { isUnknownTopic, missingTopic } from './error-messages.ts'
 import { type Definition, hasState } from './graph/definition.ts'
+import { declaredIn } from './graph/partitioners.ts'
 import { internalTopicsOf, ownTopics, rowTopicsOf } from './graph/topics.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
 import { StateError } from './state-error.ts'
@@ -64,8 +65,10 @@ export async function prepareTopics(
     const mismatch = mismatchOf(app, name, count, partitions)
     const part = app.parts.find((one) => internalTopicsOf({ ...app, parts: [one] }).includes(name))!
     const problem = `${mismatch}, so its keys no longer match`
-    throw part.stores.some(({ store }) => store!.isCopy)
-      ? new StateError(`${problem}. A table needs a new topic, and a new application name`)
+    if (part.stores.some(({ store }) => store!.isCopy))
+      throw new StateError(`${problem}. A table needs a new topic, and a new application name`)
+    throw declaredIn(part) === 'any'
+      ? new StateError(`${problem}. ${ANY_ADVICE}`)
       : conflict(`${problem}. ${KEY_BY_ADVICE}`)
   }
   if (!hasState(app)) return

@@ -12,6 +12,7 @@ import { ROW_CHANGES } from './flow/tables/table.ts'
 import { Dataflow, reachable } from './graph/dataflow.ts'
 import { changelogOf, type Definition, inputsOf } from './graph/definition.ts'
 import type { HeldWork, Node } from './graph/graph.ts'
+import { declaredIn, type PartitionerName } from './graph/partitioners.ts'
 import type { Position } from './partition.ts'
 import { formOf } from './stores/store-form.ts'
 
@@ -22,6 +23,10 @@ export interface OperatorState {
   readonly keys: string
   /** The input topics from which its records come, through any repartition topics. */
   readonly sources?: readonly string[]
+  /** The topics of the tables in which its records have looked up rows, in any release. */
+  readonly lookedUp?: readonly string[]
+  /** Set if its keys come from a topic with the partitioner 'any'. */
+  readonly hasAnyPlacement?: true
   /** Whether its key codec leaves the bytes of a key as they are. */
   readonly hasExactKeys?: boolean
   readonly isRemoved?: true
@@ -88,10 +93,11 @@ export function compareTopology(app: Definition, comparison: Comparison): Topolo
     const name = node.follows?.name ?? node.store!.name
     // A foreign-key join follows its table in one node, and keeps its result in another.
     const id = node.store === undefined ? inputIdOf(name) : name
+    const upstream = reachable([node], (one) => feedingOf(flow, one))
     const own = {
       form: describeForm(node),
       keys: keysOf(flow, node),
-      sources: sourcesIn(reachable([node], (one) => feedingOf(flow, one))),
+      sources: sourcesIn(upstream),
       ...(node.store && { hasExactKeys: isExact(node.store.key) }),
     }
     const before = stored[id]
@@ -105,7 +111,15 @@ export function compareTopology(app: Definition, comparison: Comparison): Topolo
     const isAdded = node.follows !== undefined && isNew && (before === undefined || isRemoved)
     const count = addedCount + Number(isAdded === true)
     const { holdsWork } = node
-    next[id] = { ...own, ...(count > 0 && { addedCount: count }), ...(holdsWork && { holdsWork }) }
+    const lookedUp = [...new Set([...(before?.lookedUp ?? []), ...lookedUpBy(flow, upstream)])]
+    const isAny = declaredIn(flow.partOf(node)) === 'any'
+    next[id] = {
+      ...own,
+      ...(count > 0 && { addedCount: count }),
+      ...(holdsWork && { holdsWork }),
+      ...(lookedUp.length > 0 && { lookedUp }),
+      ...(isAny && { hasAnyPlacement: true }),
+    }
   }
   rejectDoubts(app, doubts)
   return next
@@ -185,6 +199,29 @@ function sourcesIn(nodes: Iterable<Node>): string[] {
   ]
 }
 
+/** Returns the topics of the tables whose rows reach the lookups among some operators. */
+function lookedUpBy(flow: Dataflow, nodes: Iterable<Node>): string[] {
+  const tables = [...nodes].flatMap(({ lookedUp }) => lookedUp ?? [])
+  const upstream = reachable(tables, (one) => flow.dependencies(one))
+  return [...upstream].flatMap(({ store }) => (store?.isCopy ? store.changelog : []))
+}
+
+/** Changes a stored form, so that a library which would repartition by Java's hash rejects it. */
+const INHERITED = ' with an inherited partitioner, which needs a newer version of odradek,'
+
+/** Marks the stores whose repartition topics have inherited a partitioner other than Java's. */
+export function withInherited(
+  app: string,
+  topology: Topology,
+  inherited: ReadonlyMap<string, PartitionerName>,
+): Topology {
+  const entries = Object.entries(topology).map(([name, state]) => {
+    const isJava = (inherited.get(changelogOf(app, name)) ?? 'java') === 'java'
+    return [name, isJava ? state : { ...state, form: state.form + INHERITED }] as const
+  })
+  return Object.fromEntries(entries)
+}
+
 /** Compares an operator with its stored description. Throws UserError if it cannot fit. */
 function compared(
   app: string,
@@ -193,11 +230,12 @@ function compared(
   before: OperatorState,
   own: OperatorState,
 ): Doubt[] {
-  if (before.form !== own.form) {
-    const id = /keys of schema (\d+)$/.exec(before.form)?.[1]
+  const form = before.form.replace(INHERITED, '')
+  if (form !== own.form) {
+    const id = /keys of schema (\d+)$/.exec(form)?.[1]
     const pin = id === undefined ? '' : `pass its key codec the version that has ID ${id}, or `
     throw conflict(
-      `store ${name} was written as ${before.form} but is now declared as ${own.form}; ` +
+      `store ${name} was written as ${form} but is now declared as ${own.form}; ` +
         `${pin}give the store a new name`,
     )
   }

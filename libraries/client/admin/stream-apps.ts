@@ -44,7 +44,14 @@ export const conflict = (text: string): UserError => new UserError(text, 1, { co
 /** The way to more partitions for a stream. It keeps the state, so it needs no earlier input. */
 export const KEY_BY_ADVICE =
   "To keep the state, stop all its processes, put .keyBy('by-key', (_, key) => key, KEY_CODEC) " +
-  'directly after t.stream(...), and start it with the option accept that it then asks for'
+  'directly after t.stream(...), and start it with the option accept that it then asks for. ' +
+  'Write t.each(NAME, TOPIC, ...) as t.stream(TOPIC).keyBy(...).each(NAME, ...), and merge such ' +
+  'streams if the handler reads several topics'
+
+/** A keyBy would miss the state of keys that a producer has placed by its own rule. */
+export const ANY_ADVICE =
+  "The program declares the partitioner 'any', so more partitions need both a keyBy directly " +
+  'after t.stream(...) and state that is built again'
 
 /** Whether a group is that of a stream application with state. */
 async function hasStreamState(requests: AdminRequests, group: string): Promise<boolean> {
@@ -136,12 +143,13 @@ async function growthAdvice(requests: AdminRequests, app: string, topic: string,
     return `If it reads a stream there, add a keyBy first. If it reads nothing, run \`${forget}\``
   }
   const verdict = await verdictOrUnknown(requests, app)
+  if (use === 'any') return `${ANY_ADVICE}. ${rebuildAdvice(app, verdict)}`
   const advice = verdict.is === 'complete' ? '' : `. ${rebuildAdvice(app, verdict)}`
   if (verdict.is === 'incomplete') return `A table's topic cannot gain partitions${advice}`
   return `Write the rows of the table to a new topic, and read that under a new name${advice}`
 }
 
-type Use = 'stream' | 'table' | 'unknown'
+type Use = 'stream' | 'any' | 'table' | 'unknown'
 
 /** Returns how an application reads a topic whose partition count its state depends on. */
 async function pinningUse(
@@ -162,6 +170,7 @@ async function pinningUse(
   })
   const keyed = current.filter(([, { keys }]) => keys.split(', ').includes(topic))
   if (keyed.some(([, { form }]) => isTable(form))) return 'table'
+  if (keyed.some(([, { hasAnyPlacement }]) => hasAnyPlacement)) return 'any'
   if (keyed.length > 0) return 'stream'
   return isNoted ? 'unknown' : undefined
 }

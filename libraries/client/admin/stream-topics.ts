@@ -34,6 +34,8 @@ interface Operator {
   readonly form: string
   readonly keys: string
   readonly sources?: readonly string[]
+  readonly lookedUp?: readonly string[]
+  readonly hasAnyPlacement?: true
   isRemoved?: true
 }
 
