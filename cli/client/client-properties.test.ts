@@ -136,7 +136,7 @@ describe('cli/client/client-properties', () => {
     try {
       const { message } = await authorize('').catch((error) => error)
       assert.match(message, /^(?!.*hush).*401 \(invalid_client\)/)
-      const [advice] = /sasl\.[\w.]+=true/.exec(message)!
+      const advice = `${/(sasl\.[\w.]+) is true/.exec(message)![1]}=true`
       assert.equal(await authorize(advice), 'Bearer token')
       await assert.rejects(authorize(advice.replace('true', 'yes')), /must be true or false/)
     } finally {
