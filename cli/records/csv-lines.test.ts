@@ -60,12 +60,15 @@ describe('cli/records/csv-lines', () => {
     ['a,b', /repeats the header/],
     ['1,caf\xe9', /--charset/],
   ] as const) {
-    it(`names the line of the row ${row}, after yielding those before it`, async () => {
+    it(`names the line of ${row}, and yields those before it if they are many`, async () => {
       const file = Buffer.from(`a,b\r\n\r\n1,"x\r\ny"\r\n${row}\r\n5,6\r\n`, 'latin1')
       const { rows, problem } = await read(file, {}, 4)
-      assert.equal(rows.length, 1)
-      assert.match(problem, /^line 5: /)
+      assert.deepEqual(rows, [])
+      assert.match(problem, /^line 5: .*whole file again/)
       assert.match(problem, cause)
+      const long = await read(Buffer.from(`a,b\n${'1,2\n'.repeat(99)}${row}\n5,6\n`, 'latin1'))
+      assert.equal(long.rows.length, 99)
+      assert.match(long.problem, /^line 101: (?!.*whole file)/)
     })
   }
 
@@ -76,7 +79,7 @@ describe('cli/records/csv-lines', () => {
     ])
     assert.match((await read('a,a\n1,2')).problem, /two columns/)
     for (const file of ['Sales\na,b\n1,2', 'Sales,\na,b\n1,2', 'Sales\na;b\n1;2'])
-      assert.match((await read(file)).problem, /^line 1: .*line 2: .*title/)
+      assert.match((await read(file)).problem, /^line 2: .*title/)
   })
 
   it('loads the row numbers of pandas and R, unless a schema has no field for them', async () => {
@@ -103,7 +106,7 @@ describe('cli/records/csv-lines', () => {
 
   it('loads a single column whose header is indented with a tab', async () => {
     assert.deepEqual(await read('\tsku\ntea\n'), { rows: ['{"sku":"tea"}'], problem: '' })
-    assert.match((await read('\tsku\n0\ttea\n')).problem, /^line 1: .*line 2: .*--delimiter/)
+    assert.match((await read('\tsku\n0\ttea\n')).problem, /^line 2: .*--delimiter/)
     assert.deepEqual((await read('\ta\tb\n0\t1\t2\n')).rows, ['{"column1":"0","a":"1","b":"2"}'])
   })
 
@@ -123,7 +126,7 @@ describe('cli/records/csv-lines', () => {
           .join('\n')
         const { rows, problem } = await read(file, {}, size)
         assert.deepEqual(rows, [])
-        assert.match(problem, /^line 1: .*line 2: .*title/)
+        assert.match(problem, /^line 2: .*title/)
       }),
     )
   })
@@ -131,7 +134,7 @@ describe('cli/records/csv-lines', () => {
   it('asks for the name of a column of row labels that are text', async () => {
     const { rows, problem } = await read('"","mpg","cyl"\n"Mazda RX4",21,6\n')
     assert.deepEqual(rows, [])
-    assert.match(problem, /^line 1: .*line 2: column 1 .*name the column/)
+    assert.match(problem, /^line 2: column 1 .*name the column/)
   })
 
   it('names the first line that does not fit a title or a comment', () => {
@@ -145,26 +148,40 @@ describe('cli/records/csv-lines', () => {
         const file = `${above}\n${'\n'.repeat(blankCount)}a,b,c\n1,2,3\n`
         const { rows, problem } = await read(file, {}, size)
         assert.deepEqual(rows, [])
-        assert.match(problem, new RegExp(`^line 1: .*line ${2 + blankCount}: .*title or comments`))
+        assert.match(problem, new RegExp(`^line ${2 + blankCount}: .*title or comments`))
       }),
     )
   })
 
-  it('yields no row of a title or comments of several lines, and blames the first', () => {
+  it('yields no row of a title or comments of several lines, whatever the error is', () => {
     const form = fc.record({
       above: fc.constantFrom('Sales N', 'Sales N,,', '# line N', '# by N, 2026'),
       count: fc.integer({ min: 2, max: 40 }),
       blankCount: fc.nat(2),
+      rest: fc.constantFrom('a,b,c\n1,2,3\n', 'a,b,c', '"a";"b"\n1;2\n', 'a,\xf6,c\n1,2,3\n'),
+      size: fc.constantFrom(3, 65_536),
     })
     return fc.assert(
-      fc.property(form, async ({ above, count, blankCount }) => {
+      fc.property(form, async ({ above, count, blankCount, rest, size }) => {
         const lines = Array.from({ length: count }, (_, at) => above.replace('N', `${at}`))
-        const file = `${'\n'.repeat(blankCount)}${lines.join('\n')}\na,b,c\n1,2,3\n`
-        const { rows, problem } = await read(file)
+        const file = `${'\n'.repeat(blankCount)}${lines.join('\n')}\n${rest}`
+        const { rows, problem } = await read(Buffer.from(file, 'latin1'), {}, size)
         assert.deepEqual(rows, [])
-        assert.match(problem, new RegExp(`^line ${1 + blankCount}: .*${1 + blankCount + count}: `))
+        assert.match(problem, new RegExp(`^line ${1 + blankCount + count}: .*whole file again`))
       }),
     )
+  })
+
+  it('sends the rows of a pipe that pauses', async () => {
+    const more = Promise.withResolvers<void>()
+    const input = (async function* () {
+      yield Buffer.from('a,b\n1,2\n3,4\n5')
+      await more.promise
+    })()
+    const lines = csvLinesOf(input, { notify: () => {} })
+    assert.match(`${(await lines.next()).value}`, /"a":"1"/)
+    more.resolve()
+    await lines.return(undefined)
   })
 
   it('reports the columns, because a comment that fits the table is a valid header', async () => {
@@ -179,7 +196,7 @@ describe('cli/records/csv-lines', () => {
         for (let size = 1; size < 20; size++) {
           const file = Buffer.from(['a,b', '1,2', last, ''].join(end), 'latin1')
           const { rows, problem } = await read(file, {}, size)
-          assert.match(`${rows.length} ${problem}`, /^1 line 3: .*--charset/)
+          assert.match(`${rows.length} ${problem}`, /^0 line 3: .*--charset/)
           assert.equal((await read(file, { charset: 'windows-1252' }, size)).rows.length, 2)
         }
     assert.deepEqual((await read('a\n\uFFFD')).rows, ['{"a":"\uFFFD"}'])

@@ -1,4 +1,5 @@
 /** Converts the rows of a CSV file to JSON objects, whose properties are named by its header. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { type CsvError, parse } from 'csv-parse'
 import { UserError } from '../../base/errors.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
@@ -24,6 +25,7 @@ const ROW_NUMBERS = 'column1'
 const ABOVE_HEADER = 'remove any title or comments above the header'
 /** A title or a comment that is taken for the header shows within this many lines. */
 const TRIAL_LINES = 100
+const IDLE_MS = 1000
 const BLANK = Buffer.alloc(0)
 /** Takes the place of invalid text, because the parser ends a row only when more bytes follow. */
 const LOOKAHEAD = Buffer.from('????')
@@ -32,9 +34,6 @@ const PROBLEMS: Readonly<Record<string, string>> = {
   CSV_MAX_RECORD_SIZE: `a quote is not closed, or the row has more than ${ROW_BYTES_MAX} bytes`,
 }
 const STRAY_QUOTE = 'a cell has a stray quote; put the cell in quotes, and double those inside it'
-
-/** A row does not fit the header, which may therefore be a title or a comment. */
-class Misfit extends UserError {}
 
 /**
  * Works like `linesOf`. A line on which no row of data begins is blank, so that lines keep their
@@ -48,17 +47,23 @@ export async function* csvLinesOf(
   const converter = new RowConverter(options)
   try {
     const { head, header } = await readHeader(chunks)
-    for await (const { rows, problem } of rowsOf(head, chunks, header, options.delimiter)) {
-      for (const cells of rows) converter.add(cells)
-      if (problem !== undefined) throw new UserError(problem)
-      if (converter.hasData) yield converter.take()
+    const parsed = rowsOf(head, chunks, header, options.delimiter)
+    for (let next = parsed.next(); ; next = parsed.next()) {
+      if (converter.isOnTrial && (await isIdle(next))) yield converter.take()
+      const { value } = await next
+      if (value === undefined) break
+      for (const cells of value.rows) converter.add(cells)
+      if (value.problem !== undefined) throw new UserError(value.problem)
+      if (!converter.isOnTrial) yield converter.take()
     }
+    yield converter.take()
   } catch (thrown) {
-    const error = thrown instanceof Misfit ? converter.withdraw(thrown) : thrown
+    const error = converter.isOnTrial ? converter.withdraw(thrown) : thrown
     yield converter.take()
     throw error
   } finally {
-    await chunks.return(undefined)
+    // A read of an idle pipe may be pending.
+    chunks.return(undefined).catch(() => {})
   }
 }
 
@@ -68,8 +73,8 @@ class RowConverter {
   #names: readonly string[] | undefined
   #isNumbered: boolean | undefined
   readonly #lines: Buffer[] = []
-  #linesAboveHeader = 0
-  #hasTaken = false
+  #heldBytes = 0
+  #hasSent = false
 
   constructor(options: CsvOptions) {
     this.#options = options
@@ -85,31 +90,37 @@ class RowConverter {
       line = jsonOf(names, this.#isNumbered, cells, this.#options)
     } else if (!isEmpty) {
       this.#names = namesOf(cells)
-      this.#linesAboveHeader = this.#lines.length
       this.#options.notify(
         `the columns are ${this.#names.map((one) => JSON.stringify(one)).join(', ')}`,
       )
     }
     this.#lines.push(line)
+    this.#heldBytes += line.length
     for (const _ of text.match(LINE_END) ?? []) this.#lines.push(BLANK)
   }
 
-  get hasData(): boolean {
-    return this.#isNumbered !== undefined
+  /** Whether the rows are held back, because the header may still prove to be a title. */
+  get isOnTrial(): boolean {
+    return !this.#hasSent && this.#lines.length < TRIAL_LINES && this.#heldBytes < ROW_BYTES_MAX
   }
 
   take(): Buffer[] {
-    this.#hasTaken = true
+    this.#hasSent ||= this.#heldBytes > 0
     return this.#lines.splice(0)
   }
 
-  /** Drops the rows that a doubtful header has named, unless some are sent, and blames its line. */
-  withdraw(misfit: Misfit): UserError {
-    const line = this.#lines.length + 1
-    if (this.#hasTaken || line > TRIAL_LINES) return misfit
-    this.#lines.length = this.#linesAboveHeader
-    return new UserError(`the header does not fit line ${line}: ${misfit.message}`)
+  /** Drops the rows that are held back, but keeps their lines. */
+  withdraw(error: unknown): unknown {
+    if (this.#heldBytes === 0 || !(error instanceof UserError)) return error
+    this.#lines.fill(BLANK)
+    return new UserError(`${error.message}. Then send the whole file again`)
   }
+}
+
+/** The rows of a live pipe must not wait for a hundred more. */
+function isIdle(next: Promise<unknown>): Promise<boolean> {
+  const isSettled = () => false
+  return Promise.race([next.then(isSettled, isSettled), sleep(IDLE_MS, true, { ref: false })])
 }
 
 /** Yields the rows that each chunk completes, and any problem that follows them. */
@@ -196,10 +207,10 @@ function jsonOf(
 ): Buffer {
   if (cells.length < names.length) {
     const problem = `the row has only ${cells.length} of the header's ${names.length} columns`
-    throw new Misfit(`${problem}; complete it, or ${ABOVE_HEADER}`)
+    throw new UserError(`${problem}; complete it, or ${ABOVE_HEADER}`)
   }
   if (names.length === 1 && options.delimiter === undefined && /[;\t|]/.test(cells[0]!)) {
-    throw new Misfit(`the header has one column; ${ABOVE_HEADER}, or pass --delimiter`)
+    throw new UserError(`the header has one column; ${ABOVE_HEADER}, or pass --delimiter`)
   }
   if (names.length > 1 && names.every((name, at) => cells[at]!.trim() === name)) {
     throw new UserError('the row repeats the header; remove it, or send each file separately')
@@ -212,7 +223,7 @@ function jsonOf(
     if (!name && cell.trim() === '') return []
     if (!name) {
       const advice = `name the column, ${ABOVE_HEADER}, or quote cells that contain the delimiter`
-      throw new Misfit(`column ${at + 1} has a value, but no name in the header; ${advice}`)
+      throw new UserError(`column ${at + 1} has a value, but no name in the header; ${advice}`)
     }
     const text = cell.replace(LINE_END, '\n')
     const json = text === options.nullMarker ? 'null' : jsonOfText(text, fields?.get(name))
