@@ -177,6 +177,7 @@ describe('chaos-tests/sim: foreign directories', () => {
           ['/disks/cafÃ©', '/disks/café'],
           ['/disks/Ã¼/cafÃ©/logs', '/disks/ü/café/logs'],
           ['/disks/ö/cafÃ©', '/disks/ö/café'],
+          ['Ã©tÃ©', 'été'],
         ] as const) {
           const check = () => rejectForeignDirectories(disk, [configured])
           check()
@@ -185,6 +186,8 @@ describe('chaos-tests/sim: foreign directories', () => {
           await write(disk, configured, { ...FORMATTED, 'quorum-state': 'vote' })
           check()
         }
+        await write(disk, './dev', { ...FORMATTED, 'quorum-state': 'vote' })
+        rejectForeignDirectories(disk, ['a/dev'])
       }),
     )
   })

@@ -121,7 +121,8 @@ export function rejectForeignLocation(
 
 /** A UTF-8 file that is read as Latin-1 garbles the path, or the part of it that the file gives. */
 function rejectRespelled(disk: Disk, directory: string): void {
-  const stored = pathsUpFrom(directory)
+  const stored = [...pathsUpFrom(directory), '']
+    .filter((above) => directory.startsWith(above))
     .map((above) => above + Buffer.from(directory.slice(above.length)).toString('latin1'))
     .find((path) => disk.exists(`${path}/${META_PROPERTIES}`))
   if (stored === undefined) return
