@@ -175,7 +175,8 @@ describe('http/registry: a real node', () => {
       api.call('produce', { topic: name, record: { value: { encoding, data } } })
     await produce('schema', '{"day":"2026-01-31"}')
     const found = async (filter: string, times?: 'iso') => {
-      const { records } = await api.call('records', { topic: name, filter, times })
+      const search = filter.includes('=') ? { filter } : { text: filter }
+      const { records } = await api.call('records', { topic: name, ...search, times })
       return records.map(({ value }) => value?.text)
     }
     for (const filter of ['', '20484', 'value.day = 20484']) {

@@ -22,7 +22,9 @@ function optionalProperties(name: string): RegExpExecArray[] {
   const [, , head = '', body = ''] = DECLARATIONS.get(name) ?? []
   const bases = head.includes('Pick<') ? [] : (head.match(/\w+Options/g) ?? [])
   const own = body.matchAll(/^ {4}readonly (\w+)\?: ((?:.*\n)*?.*);\n(?! {8}| {4}\})/gm)
-  return [...own, ...bases.flatMap(optionalProperties)]
+  // A key that is missing from a request must not make `read` return every key's records.
+  const isExempt = ([, property]: RegExpExecArray) => name === 'ReadOptions' && property === 'key'
+  return [...own.filter((one) => !isExempt(one)), ...bases.flatMap(optionalProperties)]
 }
 
 /** Returns an object in which each optional property of these types is undefined. */
