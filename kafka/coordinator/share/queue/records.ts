@@ -79,7 +79,10 @@ export function recordOf(step: Step, offset: number, timestampMs: number): NewRe
   return { timestampMs, key, value, headers: [...headers, ...added] }
 }
 
-/** Returns undefined for any other record. The step of a job has no contents but a tick's ID. */
+/**
+ * Returns undefined for any other record. The step of a job has no value, and no header but a
+ * tick's ID. It has the key, without which nobody can tell whether the job is finished.
+ */
 export function decodeStep(
   { offset, key, value, headers }: LogRecord,
   isControl: boolean,
@@ -110,11 +113,9 @@ export function decodeStep(
   const [, at, kind, text, id = ''] = RECEIPT.exec(String(last.value)) ?? []
   const number = Number(text)
   if (Number(at) !== offset || !Number.isSafeInteger(number)) return undefined
-  return stepOf(
-    Number(kind),
-    id,
-    Number(kind) === TICKED ? { dueMs: number, headers: headers.slice(-2, -1) } : { token: number },
-  )
+  return Number(kind) === TICKED
+    ? stepOf(TICKED, id, { key, dueMs: number, headers: headers.slice(-2, -1) })
+    : stepOf(Number(kind), id, { key, token: number })
 }
 
 /** Returns the ID of a tick's job, unless it is the `NAME@TIME` that no other job has. */
