@@ -1,8 +1,8 @@
 /** Lists queues, and reads and replays the failed jobs in their dead-letter topics (KIP-1191). */
 
 import { counted } from '../../base/units.ts'
+import type { ReplayProgress } from '../../base/wire/queue/replay-progress.ts'
 import { ReplayMarks } from '../../libraries/client/admin/replay.ts'
-import type { ReplayProgress } from '../../libraries/client/share/replay-progress.ts'
 import type { FailedJob, GroupSummary } from '../api/groups.ts'
 import type { TopicRecord } from '../api/records.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'

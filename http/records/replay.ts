@@ -1,5 +1,6 @@
 /** Verifies dead letters, and produces their jobs to their queues again. */
 
+import type { ReplayProgress } from '../../base/wire/queue/replay-progress.ts'
 import {
   addAgain,
   type QueueAccess,
@@ -9,7 +10,6 @@ import {
 } from '../../libraries/client/admin/replay.ts'
 import { OtherGroupsError, ReplayAudience } from '../../libraries/client/admin/replay-audience.ts'
 import { originOf } from '../../libraries/client/dead-letters.ts'
-import type { ReplayProgress } from '../../libraries/client/share/replay-progress.ts'
 import type { Replay } from '../api/groups.ts'
 import type { RequestOf } from '../api/routes.ts'
 import { adminRequests } from '../cluster/admin-requests.ts'

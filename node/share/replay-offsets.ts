@@ -2,10 +2,10 @@
 import { ANONYMOUS } from '../../base/security/acls.ts'
 import { partitionOf } from '../../base/wire/coordinator-partition.ts'
 import { GROUP_ID_NOT_FOUND, NONE } from '../../base/wire/errors.ts'
+import { ReplayProgress } from '../../base/wire/queue/replay-progress.ts'
 import { ZERO_UUID } from '../../base/wire/schema.ts'
 import type { GroupCoordinator } from '../../kafka/coordinator/group/group-coordinator.ts'
 import { OFFSETS_TOPIC } from '../../kafka/coordinator/group/records.ts'
-import { ReplayProgress } from '../../libraries/client/share/replay-progress.ts'
 import type { Relay } from '../relay/relay.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 

@@ -5,6 +5,7 @@ import { delay } from '../../../base/clock.ts'
 import { inBackground } from '../../../base/slices.ts'
 import { KEYS_MAX } from '../../../kafka/coordinator/share/leader/keyed-backlog.ts'
 import { longestBacklogs } from '../../../libraries/client/admin/queues.ts'
+import { ReplayMarks } from '../../../libraries/client/admin/replay.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { string } from '../../../libraries/client/topics/codec.ts'
 import { Reject, RetryAfter } from '../../../libraries/queue/job.ts'
@@ -85,6 +86,21 @@ describe('chaos-tests/sim: the keys of a queue', () => {
     assert.deepEqual(runs.sort(), ['a0', 'a3', 'a6', 'b1', 'b4', 'b7', 'c8'])
   })
 
+  scenario('keeps every discard, whatever overlaps with it', async (all, q) => {
+    const keys = Array.from({ length: 60 }, (_, at) => `k${at}-`)
+    await addAll(all, q, ['first', 'slow', ...keys])
+    await q.work({}, () => Promise.reject(new Reject('no')))
+    await q.drained()
+    const place = { topic: 'dlq.jobs', partition: 0 }
+    const marks = new ReplayMarks(remoteRequests(q.client), place, { topic: 'jobs', group: 'jobs' })
+    // A slow client reads the marks before the discards, and writes its own after them.
+    const before = await all.ask(marks.read())
+    const counts = await all.ask(Promise.all(keys.map((key) => q.inspect().discard({ key }))))
+    await all.ask(marks.write(before.withKeyBelow(Buffer.from('slow'), keys.length + 2)))
+    const left = await all.ask(q.inspect().deadLetters({}, string))
+    assert.deepEqual([new Set(counts), left.map(({ job }) => job)], [new Set([1]), ['first0']])
+  })
+
   scenario('passes the failed jobs of one key to a handler', async (all, q) => {
     await addAll(all, q, 'ababab')
     await q.work({}, () => Promise.reject(new Reject('no')))
@@ -113,6 +129,19 @@ describe('chaos-tests/sim: the keys of a queue', () => {
       )
       await all.cluster.sim.runFor(2000)
       assert.deepEqual(await findings(), isReported ? ['queue-turns-limited'] : [])
+    }
+  })
+
+  scenario("uses none of a key's rate limit when the last worker stops", async (all, q) => {
+    const rateLimit = { max: 20, per: '1h', perKey: true } as const
+    let runs = 0
+    for (let at = 1; at <= 22; at++) {
+      await addAll(all, q, 'a')
+      const worker = await q.work({ rateLimit }, () => void runs++)
+      await all.cluster.sim.runFor(3000)
+      await worker.close()
+      await all.cluster.sim.runFor(500)
+      assert.equal(runs, Math.min(at, rateLimit.max))
     }
   })
 

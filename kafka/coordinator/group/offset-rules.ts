@@ -9,6 +9,7 @@ import {
   NONE,
   OFFSET_METADATA_TOO_LARGE,
 } from '../../../base/wire/errors.ts'
+import { MERGING_RETENTION_MS, ReplayProgress } from '../../../base/wire/queue/replay-progress.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import type { Decision } from '../decision.ts'
 import { DELETED_OFFSET, isDeleted } from './added-partitions.ts'
@@ -42,12 +43,14 @@ export class OffsetRules {
   /** Responds with each partition's error code, in order. The caller has checked membership. */
   commit(
     group: string,
-    topics: readonly CommitTopic[],
+    requested: readonly CommitTopic[],
     retentionTimeMs: number,
     admit: AdmitBytes | undefined,
     offsetMetadataMax = this.#deps.options.offsetMetadataMax,
   ): Decision<PartitionError[][], GroupRecord> {
     const nowMs = this.#deps.clock.nowMs()
+    const isMerged = retentionTimeMs === MERGING_RETENTION_MS
+    const topics = isMerged ? requested.map((topic) => this.#merged(group, topic)) : requested
     const expireTimestamp = retentionTimeMs < 0 ? -1 : nowMs + retentionTimeMs
     const growthOf = (topic: string, partition: number, metadata: string | null) =>
       this.#offsets.growthOf(group, topic, partition, metadata ?? '')
@@ -90,6 +93,18 @@ export class OffsetRules {
       })
     })
     return { records, response }
+  }
+
+  /** Adds the stored progress of a replay group to the progress that it commits. */
+  #merged(group: string, topic: CommitTopic): CommitTopic {
+    const partitions = topic.partitions.map((one) => {
+      const stored = this.#offsets.get(group, topic.name, one.partitionIndex)
+      if (stored === undefined || hasStaleTopicId(stored, topic.topicId)) return one
+      const before = ReplayProgress.of({ ...stored, committedOffset: stored.offset })
+      const added = ReplayProgress.of({ ...one, metadata: one.committedMetadata })
+      return { ...one, ...before.union(added).toCommit() }
+    })
+    return { ...topic, partitions }
   }
 
   /** Returns the record that commits the offset at which a group has started in a partition. */

@@ -5,6 +5,7 @@ import { messageOf, UserError } from '../../../base/errors.ts'
 import { checkOptionNames } from '../../../base/option-names.ts'
 import { MESSAGE_TOO_LARGE, TOPIC_AUTHORIZATION_FAILED } from '../../../base/wire/errors.ts'
 import { KEYS_LEVEL } from '../../../base/wire/queue/key-id.ts'
+import { ReplayProgress } from '../../../base/wire/queue/replay-progress.ts'
 import { SHARE_TOPICS } from '../../../base/wire/queue/share-topics.ts'
 import type { Cluster } from '../cluster.ts'
 import { originOf } from '../dead-letters.ts'
@@ -12,7 +13,6 @@ import { hasCode, ProcessingError } from '../errors.ts'
 import { type ConsumedRecord, Fetcher } from '../fetcher.ts'
 import { between, callback, checkFlags, text } from '../options/values.ts'
 import { Producer, sizeOf } from '../producer.ts'
-import { ReplayProgress } from '../share/replay-progress.ts'
 import { NotReadyError, whenReady } from '../topics/codec.ts'
 import type { HandlerContext } from '../types.ts'
 import { DEAD_LETTER_TOPIC, featureLevelOf, readQueueSettings } from './queue-settings.ts'
@@ -44,7 +44,7 @@ interface Page {
    * Returns a function that records the selected letters below `endOffset` as replayed, apart from
    * those in `except`. Throws UserError if that progress is too long to be stored.
    */
-  prepareMark(endOffset: number, except?: readonly number[]): (check?: 'unchecked') => Promise<void>
+  prepareMark(endOffset: number, except?: readonly number[]): () => Promise<void>
 }
 
 interface Replay extends Omit<AudienceOptions, 'deadLetterTopic'> {
@@ -73,8 +73,6 @@ const READ_BYTES = 64 * 1024
 const ALONE_BYTES = 16 * 1024
 /** The default of `offset.metadata.max.bytes`. */
 const PROGRESS_LENGTH_MAX = 4096
-/** A commit cannot be conditional, so the mark of a key is checked again after this time. */
-const RECHECK_MS = 100
 
 export class DeadLetters {
   readonly topic: string
@@ -168,11 +166,9 @@ export class DeadLetters {
             except,
           )
           this.#expectStorable(change(progress))
-          return async (check?: 'unchecked') => {
+          return async () => {
             progress = change(isStale ? progress : await marks.read())
-            await marks.write(progress)
-            if (check === undefined && this.#key !== undefined && progress.hasKeys)
-              await this.#recheck(marks, change)
+            await marks.write(progress, isStale ? 'replace' : 'merge')
             isStale = false
           }
         }
@@ -217,25 +213,16 @@ export class DeadLetters {
     throw new UserError(text, 1, { code: 'conflict' })
   }
 
-  /** Repeats a change that the replay of another key has overwritten. */
-  async #recheck(marks: ReplayMarks, change: (before: ReplayProgress) => ReplayProgress) {
-    const textOf = (progress: ReplayProgress) => JSON.stringify(progress.toCommit())
-    for (;;) {
-      await this.#cluster.pause(RECHECK_MS)
-      const stored = await marks.read()
-      if (textOf(change(stored)) === textOf(stored)) return
-      await marks.write(change(stored))
-    }
-  }
-
-  /** An earlier release would take the letters that are marked by key for unmarked ones. */
+  /** Kafka and earlier releases do not merge marks, so overlapping calls would lose them. */
   async #expectKeyMarks(): Promise<void> {
     if (this.#key === undefined) return
-    if (((await featureLevelOf(this.#cluster, 'odradek.version')) ?? KEYS_LEVEL) >= KEYS_LEVEL)
-      return
+    const level = await featureLevelOf(this.#cluster, 'odradek.version')
+    if (level !== undefined && level >= KEYS_LEVEL) return
     const text =
-      `replaying or discarding by key needs level ${KEYS_LEVEL} of odradek.version; upgrade all ` +
-      'nodes, then run `odradek cluster finalize`'
+      level === undefined
+        ? 'replaying or discarding by key needs an Odradek cluster; leave out the key'
+        : `replaying or discarding by key needs level ${KEYS_LEVEL} of odradek.version; upgrade ` +
+          'all nodes, then run `odradek cluster finalize`'
     throw new UserError(text, 1, { code: 'unsupported' })
   }
 
@@ -335,7 +322,7 @@ export class DeadLetters {
         const call = await prepare(record)
         await call().then(
           async () => {
-            await mark('unchecked')
+            await mark()
             count++
           },
           (cause: unknown) => {

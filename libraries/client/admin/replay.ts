@@ -22,9 +22,9 @@ import {
   REPLAY,
 } from '../../../base/wire/messages/1000-queue-jobs.ts'
 import { replayGroupOf } from '../../../base/wire/queue/replay-groups.ts'
+import { MERGING_RETENTION_MS, ReplayProgress } from '../../../base/wire/queue/replay-progress.ts'
 import type { Origin } from '../dead-letters.ts'
 import { ClientError, hasCode } from '../errors.ts'
-import { ReplayProgress } from '../share/replay-progress.ts'
 import { findAcls } from './acls.ts'
 import { BLANK, contentsOf, type JobOutcome, performAll } from './job-operations.ts'
 import { lookUpRange } from './offset-lookup.ts'
@@ -69,12 +69,14 @@ export class ReplayMarks {
     })
   }
 
-  async write(progress: ReplayProgress): Promise<void> {
+  /** Adds to the stored progress, which another replay may have changed, or else replaces it. */
+  async write(progress: ReplayProgress, mode: 'merge' | 'replace' = 'merge'): Promise<void> {
     const { groupId } = this
     const partitions = [{ partitionIndex: this.#partition, ...progress.toCommit() }]
     const topics = [{ name: this.#topic, partitions }]
     const member = { groupId, generationIdOrMemberEpoch: -1, memberId: '' }
-    const body = { ...member, retentionTimeMs: PROGRESS_RETENTION_MS, topics }
+    const retentionTimeMs = mode === 'merge' ? MERGING_RETENTION_MS : PROGRESS_RETENTION_MS
+    const body = { ...member, retentionTimeMs, topics }
     const request = { to: { group: groupId }, api: offsetCommit, body, isChange: true }
     await ask(this.#requests, { ...request, newestVersion: COMMIT_WITH_RETENTION }, (response) =>
       succeeded(response.topics[0]?.partitions[0], `offsets of group ${groupId}`),

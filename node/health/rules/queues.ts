@@ -103,9 +103,11 @@ function turnsLimited(group: string, topic: string): Guarded<Finding> {
     title: `Not all keys of queue ${topic} take turns`,
     evidence:
       'A partition has reached a limit on waiting jobs, retries or keys, so later jobs wait in ' +
-      'the order in which they were added.',
+      'the order in which they were added. Under a rate limit per key, a key counts until its ' +
+      'last start has left the interval, so jobs can wait while no job runs.',
     action:
-      'Find the longest backlogs with `odradek queue describe`, and add workers. After an ' +
-      'upgrade, `odradek cluster finalize` raises the limit on waiting jobs.',
+      'Find the longest backlogs with `odradek queue describe`, and add workers. If the ' +
+      'workers are idle under a rate limit per key, add partitions or shorten its interval. ' +
+      'After an upgrade, `odradek cluster finalize` raises the limit on waiting jobs.',
   }
 }

@@ -68,6 +68,13 @@ export class KeyRate {
     this.#reserved++
   }
 
+  /** Gives up the permits that are stored and not taken. Returns false if there are none. */
+  unreserve(): boolean {
+    const hadAny = this.#reserved > 0
+    this.#reserved = 0
+    return hadAny
+  }
+
   /** Returns the fields for a write that begins. */
   onWriting(): Pick<StoredKey, 'used' | 'usedUntilMs' | 'reserved'> {
     this.#writing += this.#asked

@@ -74,6 +74,24 @@ describe('coordinator/share/key-turns', () => {
     assert.deepEqual(takeOne(queue), [70_000])
   })
 
+  it('serves a healthy key after failing keys have filled the room for retries', () => {
+    const queue = new Queue('', 1000, { ...KEYED, retryBackoffMs: 1000 })
+    for (const [at, count] of [50_000, 8400, 1400, 240, 40, 8, 2, 2].entries()) {
+      for (let i = 0; i < count; i++) queue.keys.push(`down ${at}`)
+      for (let taken = queue.take(); taken.length > 0; taken = queue.take()) {
+        queue.partition.acknowledge('a', [
+          { firstOffset: taken[0]!, lastOffset: taken.at(-1)!, type: 'release' },
+        ])
+      }
+    }
+    for (const failsOver of [false, true]) {
+      if (failsOver) queue.failOver()
+      const { length } = queue.keys
+      queue.keys.push(...'aaa')
+      assert.deepEqual(queue.drain(), range(length, length + 2))
+    }
+  })
+
   it('delivers in the order of the log beyond its limit on keys', () => {
     const queue = new Queue(range(1, KEYS_MAX + 10).map(String), 1000, KEYED)
     queue.scan()

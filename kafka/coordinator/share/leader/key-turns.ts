@@ -16,7 +16,10 @@ import { KeyRate } from './key-rate.ts'
 import { OffsetList, OffsetLists } from './offset-lists.ts'
 import type { KeyLimits } from './settings.ts'
 
-/** Limits the open records, each of which has a range in memory and a stored batch. */
+/**
+ * Limits the open records, each of which has a range in memory and a stored batch. Beyond it, a key
+ * can still have one, so that failing keys never stop the others. The keys have their own limit.
+ */
 const OPEN_MAX = 60_000
 /** A key can have this multiple of the remaining room open, so that it never takes all of it. */
 const OPEN_FACTOR = 5
@@ -297,6 +300,16 @@ export class KeyTurns {
     }
   }
 
+  /** Gives up the reserved permits of all keys. Returns true if that needs a write. */
+  unreserve(): boolean {
+    for (const key of this.#keys.values()) {
+      if (!key.rate?.unreserve()) continue
+      this.#changed.add(key)
+      this.needsWrite = true
+    }
+    return this.needsWrite
+  }
+
   /** Makes the next write contain the keys of all earlier writes, which have not stored them. */
   storeAll(): void {
     for (const key of this.#keys.values()) if (key.isStored) this.#changed.add(key)
@@ -375,7 +388,8 @@ export class KeyTurns {
     const due = key.due?.[0]
     if (due !== undefined) return openCount <= limit || due < key.open![limit]! ? due : undefined
     if (key.length === 0 || openCount >= limit) return undefined
-    if (openCount < OPEN_FACTOR * (OPEN_MAX - this.openCount)) return this.#lists.first(key)
+    if (openCount < Math.max(1, OPEN_FACTOR * (OPEN_MAX - this.openCount)))
+      return this.#lists.first(key)
     this.#crowded.add(key)
     return undefined
   }

@@ -325,7 +325,9 @@ export class LedPartition implements Flushable, DataWaiter {
     else if (this.#sessions.size === 0 && this.#phase.name !== 'loading') {
       const isLeading = this.replica.reads.checkReader(-1) === NONE
       const isBusy = [ACQUIRED, ARCHIVING].some((one) => (this.inFlight?.count(one) ?? 0) > 0)
-      if (!isLeading || !isBusy) this.close()
+      if (isLeading && isBusy) return
+      if (isLeading && loaded?.state.unreserve()) void this.#write(loaded)
+      else this.close()
     }
   }
 

@@ -171,6 +171,11 @@ export class SharePartition {
     return this.#keyed?.count(counts) ?? false
   }
 
+  /** Gives up the permits that a later load would count as used. Returns true if there were any. */
+  unreserve(): boolean {
+    return this.#keyed?.turns.unreserve() ?? false
+  }
+
   /** Returns the changes since the last call, for the share coordinator. */
   takeChanges(): StoredState {
     const flight = this.#flight

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { ReplayProgress } from './replay-progress.ts'
 
-describe('libraries/client/share/replay-progress', () => {
+describe('base/wire/queue/replay-progress', () => {
   it('merges single replays with each other and with the committed offset', () => {
     const progress = [12, 7, 10, 11, 7].reduce((all, one) => all.with(one), ReplayProgress.of())
     assert.deepEqual(progress.toCommit(), { committedOffset: 0, committedMetadata: '7,10-12' })

@@ -4,7 +4,13 @@
  * the commit lists the later ones that were replayed singly, as in `7,10-12`. An entry `KEY:20`,
  * with a key ID in base 36, says that all letters with that key below offset 20 are replayed.
  */
-import { keyIdOf } from '../../../base/wire/queue/key-id.ts'
+import { keyIdOf } from './key-id.ts'
+
+/**
+ * An OffsetCommit with this retention time, of 101 years, asks the coordinator to add its progress
+ * to the stored one, so that overlapping replays lose no marks. Kafka replaces the stored one.
+ */
+export const MERGING_RETENTION_MS = 101 * 365 * 86_400_000
 
 type Range = readonly [first: number, last: number]
 
@@ -80,6 +86,13 @@ export class ReplayProgress {
     )
     const added = between.filter(([first, last]) => first <= last)
     return new ReplayProgress(this.offset, [...this.#ranges, ...added], this.#keys)
+  }
+
+  union(other: ReplayProgress): ReplayProgress {
+    const keys = new Map(this.#keys)
+    for (const [keyId, below] of other.#keys) keys.set(keyId, Math.max(below, keys.get(keyId) ?? 0))
+    const offset = Math.max(this.offset, other.offset)
+    return new ReplayProgress(offset, [...this.#ranges, ...other.#ranges], keys)
   }
 
   /** Returns the fields of a partition in an OffsetCommit request. */
