@@ -118,7 +118,7 @@ describe('libraries/client/topics/codec', () => {
       new Date(Number.NaN),
     ]
     for (const codec of CODECS) {
-      for (const one of [...lost, Number.NaN, Infinity, undefined, () => {}])
+      for (const one of [...lost, Number.NaN, Infinity, () => {}])
         assert.throws(() => codec.encode({ a: [0, one] }), /in a\.1 /)
       for (const one of lost)
         assert.throws(() => encodeText(storedCodecOf(codec), { a: one }), /in a /)
@@ -133,7 +133,13 @@ describe('libraries/client/topics/codec', () => {
       x = 1
     }
     const rest = [new Point(), new Date(0), Buffer.of(1), { toJSON: () => 1, no: new Set() }]
-    const value = { rest, absent: undefined, run() {}, bare: Object.create(null) }
+    const value = {
+      rest,
+      pair: [1, undefined],
+      absent: undefined,
+      run() {},
+      bare: Object.create(null),
+    }
     assert.equal(`${json().encode(value)}`, JSON.stringify(value))
   })
 

@@ -122,7 +122,9 @@ function printed(given: unknown, form: JsonForm, path: string[], parents: object
     const inner: string | undefined = isPlain(one, PLAIN_DEPTH_MAX - 2)
       ? JSON.stringify(one)
       : printed(one, form, path, parents)
-    if (isArray && inner === undefined && !form.isInternal) fail(typeof one, 'use null instead')
+    // Null is the only spelling of a missing element, such as the other side of a left join.
+    const isLost = isArray && inner === undefined && one !== undefined
+    if (isLost && !form.isInternal) fail(typeof one, 'use null instead')
     path.pop()
     if (isArray) text += `,${inner ?? 'null'}`
     else if (inner !== undefined) text += `,${JSON.stringify(name)}:${inner}`
