@@ -150,7 +150,8 @@ describe('chaos-tests/upgrade: real processes', function () {
       program,
       properties,
       propertiesOf: (at, own) => ({
-        ...linksOf(at + 1),
+        // The nodes of earlier formats cannot read these certificates.
+        ...(format >= 3 && linksOf(at + 1)),
         ...serviceSettings(format, store!, { ...own, registry: ports[at]! }),
         'log.retention.check.interval.ms': '200',
       }),
