@@ -11,7 +11,7 @@ import { commandOf } from '../../base/shell-command.ts'
 import { nextTurn } from '../../base/slices.ts'
 import { NONE } from '../../base/wire/errors.ts'
 import { replayGroupOf } from '../../base/wire/queue/replay-groups.ts'
-import { ReplayProgress } from '../../base/wire/queue/replay-progress.ts'
+import type { ReplayProgress } from '../../base/wire/queue/replay-progress.ts'
 import { readBatches } from '../../kafka/coordinator/share/leader/log-reader.ts'
 import { type Origin, originOf } from '../../libraries/client/dead-letters.ts'
 import type { Partition } from '../../replication/partition.ts'
@@ -105,8 +105,7 @@ export class DeadLetterHold implements RetentionHold {
   async #progressOf(groupId: string): Promise<ReplayProgress | undefined> {
     const { topic, index: partition } = this.replica
     const progress = await this.#deps.replays.read({ groupId, topic, partition })
-    // Progress past the end belongs to records that have been truncated.
-    return progress && progress.offset > this.replica.logEndOffset ? ReplayProgress.of() : progress
+    return progress?.within(this.replica.logEndOffset)
   }
 
   #whyFull(): string | undefined {

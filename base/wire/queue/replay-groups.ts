@@ -7,8 +7,10 @@ export interface GroupFacts {
   hasOffsetsOf(topic: string): boolean
 }
 
+export const REPLAY_INFIX = '.replay.'
+
 export function replayGroupOf({ topic, group }: { topic: string; group: string }): string {
-  return `${group}.replay.${topic}`
+  return `${group}${REPLAY_INFIX}${topic}`
 }
 
 /** A replay group has no members. Its name ends with a queue, and it has no offsets of that. */

@@ -3,6 +3,7 @@
  * command line and the HTTP API share. All letters below the offset are replayed. The metadata of
  * the commit lists the later ones that were replayed singly, as in `7,10-12`. An entry `KEY:20`,
  * with a key ID in base 36, says that all letters with that key below offset 20 are replayed.
+ * An entry `#2` is the generation, which each truncation of the marked letters increments.
  */
 import { keyIdOf } from './key-id.ts'
 
@@ -20,8 +21,10 @@ export class ReplayProgress {
   readonly #ranges: readonly Range[]
   /** By key ID. Each offset is above `offset`. */
   readonly #keys: ReadonlyMap<number, number>
+  readonly #generation: number
 
   private constructor(
+    generation: number,
     offset: number,
     ranges: readonly Range[],
     keys: Iterable<readonly [number, number]>,
@@ -32,6 +35,7 @@ export class ReplayProgress {
       if (first > previous[1] + 1) merged.push([first, last])
       else previous[1] = Math.max(previous[1], last)
     }
+    this.#generation = generation
     this.offset = merged[0]![1] + 1
     this.#ranges = merged.slice(1)
     this.#keys = new Map([...keys].filter(([, below]) => below > this.offset))
@@ -48,7 +52,19 @@ export class ReplayProgress {
       const [, keyId, below] = /^([\da-z]+):(\d+)$/.exec(text) ?? []
       return keyId === undefined ? [] : [[Number.parseInt(keyId, 36), Number(below)]]
     })
-    return new ReplayProgress(Math.max(0, commit?.committedOffset ?? 0), ranges, keys)
+    const generation = Number(texts.find((text) => /^#\d+$/.test(text))?.slice(1) ?? 0)
+    return new ReplayProgress(generation, Math.max(0, commit?.committedOffset ?? 0), ranges, keys)
+  }
+
+  /** No letter from this offset on is marked. */
+  get endOffset(): number {
+    return Math.max(this.offset, (this.#ranges.at(-1)?.[1] ?? -1) + 1, ...this.#keys.values())
+  }
+
+  /** Marks past the end of the log belong to truncated letters, so the progress starts again. */
+  within(logEndOffset: number): ReplayProgress {
+    if (this.endOffset <= logEndOffset) return this
+    return new ReplayProgress(this.#generation + 1, 0, [], [])
   }
 
   /** True if letters have been replayed by key, which `countOthers` does not know about. */
@@ -70,13 +86,11 @@ export class ReplayProgress {
   }
 
   with(offset: number): ReplayProgress {
-    return new ReplayProgress(this.offset, [...this.#ranges, [offset, offset]], this.#keys)
+    return this.#adding([[offset, offset]], [])
   }
 
   withKeyBelow(key: Uint8Array, offset: number): ReplayProgress {
-    const keyId = keyIdOf(key)
-    const below = Math.max(offset, this.#keys.get(keyId) ?? 0)
-    return new ReplayProgress(this.offset, this.#ranges, [...this.#keys, [keyId, below]])
+    return this.#adding([], [[keyIdOf(key), offset]])
   }
 
   /** `except` lists lower offsets that are not replayed, in ascending order. */
@@ -85,20 +99,27 @@ export class ReplayProgress {
       (end, at): Range => [(except[at - 1] ?? -1) + 1, end - 1],
     )
     const added = between.filter(([first, last]) => first <= last)
-    return new ReplayProgress(this.offset, [...this.#ranges, ...added], this.#keys)
+    return this.#adding(added, [])
   }
 
+  /** The marks of an earlier generation are left out. */
   union(other: ReplayProgress): ReplayProgress {
+    if (this.#generation !== other.#generation)
+      return this.#generation > other.#generation ? this : other
+    return this.#adding([[0, other.offset - 1], ...other.#ranges], other.#keys)
+  }
+
+  #adding(ranges: readonly Range[], added: Iterable<readonly [number, number]>): ReplayProgress {
     const keys = new Map(this.#keys)
-    for (const [keyId, below] of other.#keys) keys.set(keyId, Math.max(below, keys.get(keyId) ?? 0))
-    const offset = Math.max(this.offset, other.offset)
-    return new ReplayProgress(offset, [...this.#ranges, ...other.#ranges], keys)
+    for (const [keyId, below] of added) keys.set(keyId, Math.max(below, keys.get(keyId) ?? 0))
+    return new ReplayProgress(this.#generation, this.offset, [...this.#ranges, ...ranges], keys)
   }
 
   /** Returns the fields of a partition in an OffsetCommit request. */
   toCommit(): { committedOffset: number; committedMetadata: string } {
     const texts = this.#ranges.map(([from, to]) => (from === to ? `${from}` : `${from}-${to}`))
     for (const [keyId, below] of this.#keys) texts.push(`${keyId.toString(36)}:${below}`)
+    if (this.#generation > 0) texts.push(`#${this.#generation}`)
     return { committedOffset: this.offset, committedMetadata: texts.join(',') }
   }
 }

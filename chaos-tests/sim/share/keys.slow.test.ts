@@ -3,10 +3,13 @@
 import assert from 'node:assert/strict'
 import { delay } from '../../../base/clock.ts'
 import { inBackground } from '../../../base/slices.ts'
+import { NONE, POLICY_VIOLATION } from '../../../base/wire/errors.ts'
+import { offsetCommit } from '../../../base/wire/messages/08-offset-commit.ts'
+import { ReplayProgress } from '../../../base/wire/queue/replay-progress.ts'
 import { KEYS_MAX } from '../../../kafka/coordinator/share/leader/keyed-backlog.ts'
 import { longestBacklogs } from '../../../libraries/client/admin/queues.ts'
 import { ReplayMarks } from '../../../libraries/client/admin/replay.ts'
-import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import { ask, remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { string } from '../../../libraries/client/topics/codec.ts'
 import { Reject, RetryAfter } from '../../../libraries/queue/job.ts'
 import { queueFindings } from '../../../node/health/rules/queues.ts'
@@ -20,6 +23,11 @@ function scenario(name: string, play: (all: Operated, q: SimQueue) => Promise<vo
 
 const addAll = (all: Operated, q: SimQueue, keys: Iterable<string>) =>
   all.ask(Promise.all([...keys].map((key, at) => q.add(`${key}${at}`, { key }))))
+
+function marksOf({ client }: SimQueue): ReplayMarks {
+  const place = { topic: 'dlq.jobs', partition: 0 }
+  return new ReplayMarks(remoteRequests(client), place, { topic: 'jobs', group: 'jobs' })
+}
 
 describe('chaos-tests/sim: the keys of a queue', () => {
   scenario('counts by key before, with and after its workers', async (all, q) => {
@@ -91,14 +99,55 @@ describe('chaos-tests/sim: the keys of a queue', () => {
     await addAll(all, q, ['first', 'slow', ...keys])
     await q.work({}, () => Promise.reject(new Reject('no')))
     await q.drained()
-    const place = { topic: 'dlq.jobs', partition: 0 }
-    const marks = new ReplayMarks(remoteRequests(q.client), place, { topic: 'jobs', group: 'jobs' })
+    const marks = marksOf(q)
     // A slow client reads the marks before the discards, and writes its own after them.
     const before = await all.ask(marks.read())
     const counts = await all.ask(Promise.all(keys.map((key) => q.inspect().discard({ key }))))
     await all.ask(marks.write(before.withKeyBelow(Buffer.from('slow'), keys.length + 2)))
     const left = await all.ask(q.inspect().deadLetters({}, string))
     assert.deepEqual([new Set(counts), left.map(({ job }) => job)], [new Set([1]), ['first0']])
+  })
+
+  // The stored marks lie past the end of the log, as they do after an unclean election.
+  for (const [kind, stale] of [
+    ['offset', ReplayProgress.of().withAllBelow(500)],
+    ['range', ReplayProgress.of().with(0).with(500)],
+    ['key', ReplayProgress.of().withKeyBelow(Buffer.from('first'), 500)],
+  ] as const) {
+    scenario(
+      `keeps overlapping discards after a truncation below a marked ${kind}`,
+      async (all, q) => {
+        const keys = Array.from({ length: 20 }, (_, at) => `k${at}-`)
+        await addAll(all, q, ['first', ...keys])
+        await q.work({}, () => Promise.reject(new Reject('no')))
+        await q.drained()
+        await all.ask(marksOf(q).write(stale))
+        const counts = await all.ask(Promise.all(keys.map((key) => q.inspect().discard({ key }))))
+        // A slow client writes what it has read before the truncation.
+        await all.ask(marksOf(q).write(stale))
+        const left = await all.ask(q.inspect().deadLetters({}, string))
+        assert.deepEqual([new Set(counts), left.map(({ job }) => job)], [new Set([1]), ['first0']])
+      },
+    )
+  }
+
+  scenario('rejects a plain commit that would erase the marks of keys', async (all, q) => {
+    await addAll(all, q, 'aba')
+    await q.work({}, () => Promise.reject(new Reject('no')))
+    await q.drained()
+    const commit = async () => {
+      const { groupId } = marksOf(q)
+      const partitions = [{ partitionIndex: 0, committedOffset: 0, committedMetadata: '' }]
+      const member = { groupId, generationIdOrMemberEpoch: -1, memberId: '' }
+      const body = { ...member, topics: [{ name: 'dlq.jobs', partitions }] }
+      const request = { to: { group: groupId }, api: offsetCommit, body, newestVersion: 4 }
+      const asked = ask(remoteRequests(q.client), request, (response) => response)
+      return (await all.ask(asked)).topics[0]!.partitions[0]!.errorCode
+    }
+    await all.ask(q.inspect().discard({ key: 'b' }))
+    assert.deepEqual([await commit(), (await q.counts()).failed], [POLICY_VIOLATION, 2])
+    await all.ask(q.inspect().discard({}))
+    assert.deepEqual([await commit(), (await q.counts()).failed], [NONE, 3])
   })
 
   scenario('passes the failed jobs of one key to a handler', async (all, q) => {

@@ -279,7 +279,7 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
   /** A share group that now has the name keeps no committed offsets. */
   restore(groupId: string, topics: readonly CommitTopic[]): Decision<number, GroupRecord> {
     if (this.get(groupId)?.kind === 'share') return response(NONE)
-    const decision = this.#offsetRules.commit(groupId, topics, -1, undefined, Infinity)
+    const decision = this.#offsetRules.commit(groupId, topics, -1, undefined, true)
     return { records: decision.records, response: NONE }
   }
 

@@ -8,7 +8,9 @@ import {
   INVALID_COMMIT_OFFSET_SIZE,
   NONE,
   OFFSET_METADATA_TOO_LARGE,
+  POLICY_VIOLATION,
 } from '../../../base/wire/errors.ts'
+import { REPLAY_INFIX } from '../../../base/wire/queue/replay-groups.ts'
 import { MERGING_RETENTION_MS, ReplayProgress } from '../../../base/wire/queue/replay-progress.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import type { Decision } from '../decision.ts'
@@ -27,6 +29,9 @@ export interface PartitionError {
   readonly errorCode: number
 }
 
+const progressOf = ({ offset, metadata }: CommittedOffset) =>
+  ReplayProgress.of({ committedOffset: offset, metadata })
+
 export class OffsetRules {
   readonly #deps: GroupDeps
   readonly #offsets: Offsets
@@ -40,15 +45,19 @@ export class OffsetRules {
     this.#pending = pending
   }
 
-  /** Responds with each partition's error code, in order. The caller has checked membership. */
+  /**
+   * Responds with each partition's error code, in order. The caller has checked membership.
+   * A copy, from a backup or a mirror, is stored as it is.
+   */
   commit(
     group: string,
     requested: readonly CommitTopic[],
     retentionTimeMs: number,
     admit: AdmitBytes | undefined,
-    offsetMetadataMax = this.#deps.options.offsetMetadataMax,
+    isCopy = false,
   ): Decision<PartitionError[][], GroupRecord> {
     const nowMs = this.#deps.clock.nowMs()
+    const offsetMetadataMax = isCopy ? Infinity : this.#deps.options.offsetMetadataMax
     const isMerged = retentionTimeMs === MERGING_RETENTION_MS
     const topics = isMerged ? requested.map((topic) => this.#merged(group, topic)) : requested
     const expireTimestamp = retentionTimeMs < 0 ? -1 : nowMs + retentionTimeMs
@@ -64,8 +73,10 @@ export class OffsetRules {
     const records: GroupRecord[] = []
     const response = topics.map(({ name, topicId, partitions }) => {
       const firstPartitionCount = this.#firstCountOf(group, name, topicId)
+      const isProtected = !isMerged && !isCopy && this.#hasKeyMarks(group, name, topicId)
       return partitions.map((partition) => {
         const { partitionIndex } = partition
+        if (isProtected) return { partitionIndex, errorCode: POLICY_VIOLATION }
         const metadata = partition.committedMetadata ?? ''
         if (metadata.length > offsetMetadataMax) {
           return { partitionIndex, errorCode: OFFSET_METADATA_TOO_LARGE }
@@ -95,14 +106,22 @@ export class OffsetRules {
     return { records, response }
   }
 
+  /** A commit that replaced such progress would bring back jobs that were discarded by key. */
+  #hasKeyMarks(group: string, topic: string, topicId: string): boolean {
+    if (!group.includes(REPLAY_INFIX)) return false
+    for (const [, stored] of this.#offsets.of(group).get(topic) ?? []) {
+      if (!hasStaleTopicId(stored, topicId) && progressOf(stored).hasKeys) return true
+    }
+    return false
+  }
+
   /** Adds the stored progress of a replay group to the progress that it commits. */
   #merged(group: string, topic: CommitTopic): CommitTopic {
     const partitions = topic.partitions.map((one) => {
       const stored = this.#offsets.get(group, topic.name, one.partitionIndex)
       if (stored === undefined || hasStaleTopicId(stored, topic.topicId)) return one
-      const before = ReplayProgress.of({ ...stored, committedOffset: stored.offset })
       const added = ReplayProgress.of({ ...one, metadata: one.committedMetadata })
-      return { ...one, ...before.union(added).toCommit() }
+      return { ...one, ...progressOf(stored).union(added).toCommit() }
     })
     return { ...topic, partitions }
   }

@@ -5,7 +5,7 @@ import { messageOf, UserError } from '../../../base/errors.ts'
 import { checkOptionNames } from '../../../base/option-names.ts'
 import { MESSAGE_TOO_LARGE, TOPIC_AUTHORIZATION_FAILED } from '../../../base/wire/errors.ts'
 import { KEYS_LEVEL } from '../../../base/wire/queue/key-id.ts'
-import { ReplayProgress } from '../../../base/wire/queue/replay-progress.ts'
+import type { ReplayProgress } from '../../../base/wire/queue/replay-progress.ts'
 import { SHARE_TOPICS } from '../../../base/wire/queue/share-topics.ts'
 import type { Cluster } from '../cluster.ts'
 import { originOf } from '../dead-letters.ts'
@@ -135,17 +135,14 @@ export class DeadLetters {
     for (const [partition, latest] of ends.entries()) {
       const end = this.#before ? Math.min(latest, this.#before.get(partition) ?? 0) : latest
       const marks = new ReplayMarks(remoteRequests(this.#cluster), { topic, partition }, source)
-      const stored = await marks.read()
-      // Progress past the end belongs to records that have been truncated.
-      let isStale = stored.offset > (await consumer.offset(topic, partition, 'latest'))
-      let progress = isStale ? ReplayProgress.of() : stored
+      let progress = await marks.read()
       await consumer.assign([{ topic, partition, offset: progress.offset || undefined }])
       /** The first letter that the key does not select. */
       let otherOffset = Number.POSITIVE_INFINITY
       while (left > 0 && consumer.positions()[0]!.offset < end) {
         const polled = await consumer.poll()
         // Another replay may be ahead of this one.
-        if (!isStale) progress = await marks.read()
+        progress = progress.union(await marks.read())
         const records = polled.filter(
           ({ offset, key }) => offset < end && !progress.has(offset, key),
         )
@@ -167,9 +164,8 @@ export class DeadLetters {
           )
           this.#expectStorable(change(progress))
           return async () => {
-            progress = change(isStale ? progress : await marks.read())
-            await marks.write(progress, isStale ? 'replace' : 'merge')
-            isStale = false
+            progress = change(progress.union(await marks.read()))
+            await marks.write(progress)
           }
         }
         yield { partition, letters, marks, nextOffset, prepareMark }

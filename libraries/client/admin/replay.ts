@@ -27,7 +27,7 @@ import type { Origin } from '../dead-letters.ts'
 import { ClientError, hasCode } from '../errors.ts'
 import { findAcls } from './acls.ts'
 import { BLANK, contentsOf, type JobOutcome, performAll } from './job-operations.ts'
-import { lookUpRange } from './offset-lookup.ts'
+import { lookUpOffsets, lookUpRange } from './offset-lookup.ts'
 import type { ReplayAudience } from './replay-audience.ts'
 import { type AdminRequests, ask, once, succeeded } from './requests.ts'
 import { replayOf, verify } from './verify-letters.ts'
@@ -36,8 +36,6 @@ import { replayOf, verify } from './verify-letters.ts'
 const FETCH_ONE_GROUP = 7
 /** The last version of OffsetCommit that has a retention time. */
 const COMMIT_WITH_RETENTION = 4
-/** Progress must outlive every letter that it covers. Kafka would expire it like other offsets. */
-const PROGRESS_RETENTION_MS = 100 * 365 * 86_400_000
 
 /** The replays of one queue and share group, in one partition of their dead-letter topic. */
 export class ReplayMarks {
@@ -45,6 +43,8 @@ export class ReplayMarks {
   readonly #requests: AdminRequests
   readonly #topic: string
   readonly #partition: number
+  /** The end of the log at the last lookup. */
+  #endOffset = 0
 
   constructor(
     requests: AdminRequests,
@@ -57,7 +57,16 @@ export class ReplayMarks {
     this.#partition = partition
   }
 
-  read(): Promise<ReplayProgress> {
+  async read(): Promise<ReplayProgress> {
+    const progress = await this.#fetch()
+    if (progress.endOffset > this.#endOffset) {
+      const lookup = { topic: this.#topic, partitions: [this.#partition], at: 'latest' } as const
+      this.#endOffset = (await lookUpOffsets(this.#requests, lookup)).get(this.#partition)!
+    }
+    return progress.within(this.#endOffset)
+  }
+
+  #fetch(): Promise<ReplayProgress> {
     const { groupId } = this
     const topics = [{ name: this.#topic, partitionIndexes: [this.#partition] }]
     const body = { groupId, topics, requireStable: false }
@@ -69,14 +78,13 @@ export class ReplayMarks {
     })
   }
 
-  /** Adds to the stored progress, which another replay may have changed, or else replaces it. */
-  async write(progress: ReplayProgress, mode: 'merge' | 'replace' = 'merge'): Promise<void> {
+  /** Adds to the stored progress, which another replay may have changed. */
+  async write(progress: ReplayProgress): Promise<void> {
     const { groupId } = this
     const partitions = [{ partitionIndex: this.#partition, ...progress.toCommit() }]
     const topics = [{ name: this.#topic, partitions }]
     const member = { groupId, generationIdOrMemberEpoch: -1, memberId: '' }
-    const retentionTimeMs = mode === 'merge' ? MERGING_RETENTION_MS : PROGRESS_RETENTION_MS
-    const body = { ...member, retentionTimeMs, topics }
+    const body = { ...member, retentionTimeMs: MERGING_RETENTION_MS, topics }
     const request = { to: { group: groupId }, api: offsetCommit, body, isChange: true }
     await ask(this.#requests, { ...request, newestVersion: COMMIT_WITH_RETENTION }, (response) =>
       succeeded(response.topics[0]?.partitions[0], `offsets of group ${groupId}`),
