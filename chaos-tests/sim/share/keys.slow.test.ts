@@ -164,9 +164,9 @@ describe('chaos-tests/sim: the keys of a queue', () => {
     const samples = new QueueSamples(all.node(1).running!)
     const findings = async () => {
       const facts = await all.ask(inBackground(q.client.clock, samples.sample(0)))
-      return Array.from(queueFindings(1, facts), ({ kind }) => kind)
+      return Array.from(queueFindings(1, facts), ({ kind, severity }) => `${kind} ${severity}`)
     }
-    await q.work({}, () => delay(q.client.clock, 1000))
+    const worker = await q.work({}, () => delay(q.client.clock, 1000))
     for (const [from, length, isReported] of [
       [0, KEYS_MAX - 100, false],
       [KEYS_MAX, 1000, true],
@@ -177,8 +177,14 @@ describe('chaos-tests/sim: the keys of a queue', () => {
         Array.from({ length }, (_, at) => `${from + at}`),
       )
       await all.cluster.sim.runFor(2000)
-      assert.deepEqual(await findings(), isReported ? ['queue-turns-limited'] : [])
+      assert.deepEqual(await findings(), isReported ? ['queue-turns-limited info'] : [])
     }
+    // Each key now holds its place with a job that waits for a retry.
+    await worker.close()
+    const options = { concurrency: 2000, ordering: 'key' } as const
+    await q.work(options, () => Promise.reject(new RetryAfter('1h')))
+    await all.cluster.sim.runFor(5000)
+    assert.deepEqual(await findings(), ['queue-turns-limited warning'])
   })
 
   scenario("uses none of a key's rate limit when the last worker stops", async (all, q) => {

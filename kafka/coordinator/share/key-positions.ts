@@ -7,6 +7,7 @@
  * Invariant: the batches of such a state are unfinished, and end below the frontier.
  */
 import { array, type Infer, int32, int64, struct } from '../../../base/wire/schema.ts'
+import { PastStarts, storedStarts } from './past-starts.ts'
 
 export const NO_POSITION = -1
 
@@ -32,6 +33,10 @@ const keyState = struct({
   waitingCount: int64(),
   countedTo: int64(),
   keys: array(storedKey),
+  /** A write lists only the new ones. Then only those between the two times remain. */
+  pastStarts: storedStarts,
+  windowFromMs: int64({ tag: 1, default: 0 }),
+  windowToMs: int64({ tag: 2, default: 0 }),
 })
 
 /** A field that has one state, or none while all progress is in the batches. */
@@ -44,6 +49,7 @@ export type KeyState = Readonly<Infer<typeof keyState>>
 export class KeyPositions {
   #latest: KeyState
   readonly #keys = new Map<number, StoredKey>()
+  readonly pastStarts = new PastStarts()
 
   constructor(state: KeyState) {
     this.#latest = state
@@ -51,16 +57,23 @@ export class KeyPositions {
   }
 
   /** The last write, which has only some of the keys. */
-  get latest(): Omit<KeyState, 'keys'> {
+  get latest(): Omit<KeyState, 'keys' | 'pastStarts'> {
     return this.#latest
   }
 
-  get state(): KeyState {
+  /** The past starts are large, and say nothing about progress. */
+  get progress(): KeyState {
     return { ...this.#latest, keys: [...this.#keys.values()] }
   }
 
+  get state(): KeyState {
+    return { ...this.progress, pastStarts: this.pastStarts.stored }
+  }
+
   merge(written: KeyState): void {
-    this.#latest = { ...written, keys: [] }
+    this.#latest = { ...written, keys: [], pastStarts: [] }
+    this.pastStarts.add(written.pastStarts)
+    this.pastStarts.expire(written.windowFromMs, written.windowToMs)
     for (const key of written.keys) {
       const isEmpty = key.position === NO_POSITION && key.used + key.reserved === 0
       if (isEmpty) this.#keys.delete(key.keyId)

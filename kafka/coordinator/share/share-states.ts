@@ -85,6 +85,8 @@ const INT32_MAX = 0x7fffffff
 /** A busy shard is pruned early, so that a failover never has to replay many more records. */
 const PRUNE_AFTER_RECORDS = 20_000
 const PRUNE_AFTER_RECORDS_PER_STATE = 4
+/** Snapshots are rarer the more past starts they hold, so that these add little to each write. */
+const STARTS_PER_UPDATE = 50
 /** All shards may write a portion in the same turn of the event loop. */
 const PORTION_RECORDS = 64
 
@@ -255,7 +257,10 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
 
   #read({ key, value }: Stored, operation: StateOperation): StateDecision {
     const { leaderEpoch, previousLeaderEpoch, endOffset } = operation
-    const resultOf = (read: OwnValue) => ({ ...summaryOf(read), ...detailsOf(read) })
+    const resultOf = (read: OwnValue) => {
+      const keyStates = read.keys ? [read.keys.state] : []
+      return { ...summaryOf(read), batches: [...read.stateBatches], keyStates }
+    }
     if (leaderEpoch === value.leaderEpoch) return confirm(resultOf(value))
     if (previousLeaderEpoch !== value.leaderEpoch) return confirm(emptyResult(FENCED_LEADER_EPOCH))
     const next = {
@@ -286,8 +291,9 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
       stateBatches: batches,
       keyStates,
     }
+    const extraUpdates = (value.keys?.pastStarts.size ?? 0) / STARTS_PER_UPDATE
     const record: ShareStateRecord =
-      updates < this.#deps.options.updatesPerSnapshot
+      updates < this.#deps.options.updatesPerSnapshot + extraUpdates
         ? { type: 'update', key, value: update }
         : this.#snapshot(key, snapshotOf(applyUpdate(ownOf(snapshotOf(value)), update)))
     return { records: [record], response: emptyResult() }
@@ -338,7 +344,7 @@ function snapshotOf({ keys, ...value }: OwnValue): SnapshotValue {
 
 /** Returns a copy of the parts that can be large. */
 function detailsOf({ stateBatches, keys }: OwnValue): Pick<StateResult, 'batches' | 'keyStates'> {
-  return { batches: [...stateBatches], keyStates: keys ? [keys.state] : [] }
+  return { batches: [...stateBatches], keyStates: keys ? [keys.progress] : [] }
 }
 
 function applyUpdate(

@@ -13,8 +13,9 @@ const START_WORKERS = 'Start the workers of the group that `odradek queue list` 
 
 export function* queueFindings(node: number, facts: QueueFacts): Generator<Guarded<Finding>> {
   for (const { group, topic } of facts.blocked) yield deadLettersBlocked(group, topic)
-  const limited = new Map(facts.limited.map((one) => [`${one.topic} ${one.group}`, one]))
-  for (const { group, topic } of limited.values()) yield turnsLimited(group, topic)
+  for (const all of Map.groupBy(facts.limited, (one) => `${one.topic} ${one.group}`).values()) {
+    yield turnsLimited(all.find(({ isStalled }) => isStalled) ?? all[0]!)
+  }
   for (const [topic, holds] of Map.groupBy(facts.holds, ({ topic }) => topic)) {
     if (holds.some(({ share }) => share > 1)) yield queueFull(topic)
     else if (holds.some(({ share }) => share > 1 / 2)) yield holdFilling(topic)
@@ -96,18 +97,23 @@ function deadLettersBlocked(group: string, topic: string): Guarded<Finding> {
   }
 }
 
-function turnsLimited(group: string, topic: string): Guarded<Finding> {
+function turnsLimited({
+  group,
+  topic,
+  isStalled,
+}: QueueFacts['limited'][number]): Guarded<Finding> {
   return {
     ...ofKind('queue-turns-limited'),
+    ...(isStalled && { severity: 'warning' }),
     ...ofReader(group, topic),
     title: `Not all keys of queue ${topic} take turns`,
     evidence:
       'A partition has reached a limit on waiting jobs, retries or keys, so later jobs wait in ' +
-      'the order in which they were added. Under a rate limit per key, a key counts until its ' +
-      'last start has left the interval, so jobs can wait while no job runs.',
+      'the order in which they were added.' +
+      (isStalled ? ' The limits of their keys let none of the earlier jobs start now.' : ''),
     action:
       'Find the longest backlogs with `odradek queue describe`, and add workers. If the ' +
-      'workers are idle under a rate limit per key, add partitions or shorten its interval. ' +
+      'workers are idle, add partitions or relax the limits per key. ' +
       'After an upgrade, `odradek cluster finalize` raises the limit on waiting jobs.',
   }
 }

@@ -10,7 +10,7 @@ export interface QueueFacts {
   /** The share-partitions that cannot write their dead letters. */
   readonly blocked: readonly Required<Place>[]
   /** The share-partitions in which a limit keeps some keys from taking turns. */
-  readonly limited: QueueFacts['blocked']
+  readonly limited: readonly (Required<Place> & { readonly isStalled: boolean })[]
   /** For each partition, the share of its retention hold that unfinished jobs use. */
   readonly holds: readonly { readonly topic: string; readonly share: number }[]
   /** The same for the failed jobs in the partitions of dead-letter topics. */
@@ -53,13 +53,14 @@ export class QueueSamples {
   *sample(atMs: number): Steps<QueueFacts> {
     const { fetches, queues } = this.#node.coordinators.shares
     const blocked: Required<Place>[] = []
-    const limited: Required<Place>[] = []
+    const limited: QueueFacts['limited'][number][] = []
     yield* this.countDeadLetters(atMs)
     yield* walk(fetches.partitions.all(), (led) => {
       const losses = led.state?.losses
       const place = { group: led.key.groupId, topic: led.replica.topic }
       if (led.deadLetterFailure !== undefined) blocked.push(place)
-      if (led.state?.isKeyed && led.state.isWaitingFull) limited.push(place)
+      if (led.state?.isKeyed && led.state.isWaitingFull)
+        limited.push({ ...place, isStalled: led.state.isStalled })
       if (losses === undefined) return
       const { discarded = 0, deleted = 0 } = this.#losses.get(losses) ?? {}
       this.#losses.set(losses, { ...losses })

@@ -6,46 +6,64 @@
  * so no interval contains more deliveries than the limit.
  */
 import type { StoredKey } from '../key-positions.ts'
+import type { Step } from '../past-starts.ts'
 
 /** Used permits expire in this many steps per interval, which limits the size of the window. */
 const STEPS = 50
 /** One write reserves at most this part of the limit, which a failover can then waste. */
 const RESERVED_SHARE = 0.1
 
+/** Returns the time at which a delivery leaves the window. */
+export function windowEndOf(nowMs: number, intervalMs: number): number {
+  const stepMs = Math.ceil(intervalMs / STEPS)
+  return Math.ceil((nowMs + intervalMs) / stepMs) * stepMs
+}
+
 export class KeyRate {
-  readonly #steps: { untilMs: number; count: number }[] = []
+  readonly #steps: Step[] = []
+  /** The earlier deliveries, which are stored among the past starts and not with the key. */
+  readonly #past: Step[]
   #used = 0
+  #usedInPast = 0
   #asked = 0
   #writing = 0
   #reserved = 0
   #taken = 0
 
-  /** Continues the window of an earlier leader. */
-  static of({ used, usedUntilMs, reserved }: StoredKey, nowMs: number, intervalMs: number) {
-    const rate = new KeyRate()
-    rate.#add(used, Math.min(usedUntilMs, nowMs + intervalMs))
-    rate.#add(reserved, nowMs + intervalMs)
-    return rate
+  constructor(past: Step[]) {
+    this.#past = past
+    for (const { count } of past) this.#usedInPast += count
   }
 
-  /** When the oldest delivery leaves the window, or undefined if there is none. */
-  get expiryMs(): number | undefined {
-    return this.#steps[0]?.untilMs
+  /** Continues the window of an earlier leader. */
+  restore({ used, usedUntilMs, reserved }: StoredKey, nowMs: number, intervalMs: number): void {
+    this.#add(used, Math.min(usedUntilMs, nowMs + intervalMs))
+    this.#add(reserved, nowMs + intervalMs)
+  }
+
+  /** The deliveries that are stored with the key. */
+  get steps(): readonly Step[] {
+    return this.#steps
+  }
+
+  /** When the oldest delivery leaves the window, or Infinity if there is none. */
+  get expiryMs(): number {
+    return Math.min(firstEndOf(this.#steps), firstEndOf(this.#past))
   }
 
   expire(nowMs: number): void {
-    while ((this.#steps[0]?.untilMs ?? Number.POSITIVE_INFINITY) <= nowMs) {
-      this.#used -= this.#steps.shift()!.count
-    }
+    while (firstEndOf(this.#steps) <= nowMs) this.#used -= this.#steps.shift()!.count
+    while (firstEndOf(this.#past) <= nowMs) this.#usedInPast -= this.#past.shift()!.count
   }
 
   /** Applies an interval that may have been shortened. */
   limit(untilMs: number): void {
-    for (const step of this.#steps) step.untilMs = Math.min(step.untilMs, untilMs)
+    for (const step of [...this.#steps, ...this.#past])
+      step.untilMs = Math.min(step.untilMs, untilMs)
   }
 
   take(max: number): 'taken' | 'needs-write' | 'full' {
-    const free = max - this.#used - this.#taken
+    const free = max - this.#used - this.#usedInPast - this.#taken
     if (free <= 0) return 'full'
     if (this.#reserved === 0) {
       if (this.#writing === 0) this.#asked = Math.min(free, Math.ceil(max * RESERVED_SHARE))
@@ -57,9 +75,8 @@ export class KeyRate {
   }
 
   use(nowMs: number, intervalMs: number): void {
-    const stepMs = Math.ceil(intervalMs / STEPS)
     this.#taken--
-    this.#add(1, Math.ceil((nowMs + intervalMs) / stepMs) * stepMs)
+    this.#add(1, windowEndOf(nowMs, intervalMs))
   }
 
   /** Returns a taken permit whose record has not been delivered. */
@@ -96,3 +113,5 @@ export class KeyRate {
     this.#used += count
   }
 }
+
+const firstEndOf = (steps: readonly Step[]) => steps[0]?.untilMs ?? Number.POSITIVE_INFINITY

@@ -16,7 +16,6 @@ import { Queue } from './testing/queue-fixture.ts'
 
 const STEPS = 400
 const BACKOFF_MS = 40
-const INTERVAL_MS = 100
 const KEYS = [...'aaaaaaaabbbbccde--']
 
 class Model {
@@ -29,6 +28,8 @@ class Model {
   #lastWrite: StoredState | undefined
   readonly #held = new Set<number>()
   readonly #started = new Set<number>()
+  /** Whether the leader has room for only a few keys. */
+  readonly #isSmall: boolean
   readonly #startsMs = new Map<string, number[]>()
 
   constructor(seed: number) {
@@ -41,11 +42,13 @@ class Model {
       retryBackoffMs: BACKOFF_MS * random.below(2),
       retryBackoffMaxMs: BACKOFF_MS,
       keyConcurrency: random.below(4),
-      keyRateIntervalMs: INTERVAL_MS,
+      keyRateIntervalMs: [100, 1500][random.below(2)]!,
     })
     this.#queue.keepsLocks = random.below(2) === 0
-    const isRated = this.#queue.settings.storesPositions && random.below(3) === 0
+    const isRated = this.#queue.settings.storesPositions && random.below(2) === 0
     if (isRated) this.#queue.configure({ keyRateLimit: 1 + random.below(12) })
+    this.#isSmall = isRated && random.below(3) > 0
+    if (this.#isSmall) this.#queue.limit({ keys: 3 + random.below(6), starts: 10_000 })
   }
 
   play(): void {
@@ -81,7 +84,10 @@ class Model {
     for (let i = 0; i < count; i++) {
       const kind = this.#random.below(20)
       if (kind === 0) removed.add(keys.length)
-      keys.push(kind < 3 ? `k${keys.length}` : (burst ?? KEYS[this.#random.below(KEYS.length)]!))
+      const rare = `k${this.#isSmall ? this.#random.below(30) : keys.length}`
+      keys.push(
+        kind < (this.#isSmall ? 15 : 3) ? rare : (burst ?? KEYS[this.#random.below(KEYS.length)]!),
+      )
     }
   }
 
@@ -95,7 +101,7 @@ class Model {
 
   #take(count: number, reads = Number.POSITIVE_INFINITY): number[] {
     const queue = this.#queue
-    const { keyConcurrency, keyRateLimit } = queue.settings
+    const { keyConcurrency, keyRateLimit, keyRateIntervalMs } = queue.settings
     queue.reads = reads
     const taken = queue.take('a', count, true)
     queue.reads = Number.POSITIVE_INFINITY
@@ -113,7 +119,7 @@ class Model {
       if (key === '-') continue
       assert.ok(earlier.length < (keyConcurrency || Infinity), `${offset} exceeds the concurrency`)
       const startsMs = (this.#startsMs.get(key) ?? []).filter(
-        (ms) => ms > queue.timeMs - INTERVAL_MS,
+        (ms) => ms > queue.timeMs - keyRateIntervalMs,
       )
       assert.ok(startsMs.length < (keyRateLimit || Infinity), `${offset} exceeds the rate`)
       this.#startsMs.set(key, [...startsMs, queue.timeMs])
@@ -176,6 +182,13 @@ class Model {
   #checkTurns(): void {
     const queue = this.#queue
     this.#settle()
+    // The scan may stop early, but never because of keys whose records are all finished.
+    if (this.#isSmall) {
+      queue.scan()
+      const { startOffset, endOffset } = queue.partition.inFlight
+      assert.ok(startOffset < endOffset || endOffset === queue.keys.length, 'the scan stalls')
+      return
+    }
     const counts = new KeyCounts(keyIdOf(Buffer.from('a')))
     assert.ok(queue.partition.countKeys(counts))
     const { waiting = 0, running = 0, retrying = 0 } = counts.longest(1)[0] ?? {}
@@ -205,7 +218,7 @@ class Model {
 
 describe('coordinator/share/key-turns (model)', () => {
   it('keeps order, limits and fairness through failovers', () => {
-    for (const seed of seeds(25)) {
+    for (const seed of seeds(40)) {
       try {
         new Model(seed).play()
       } catch (cause) {

@@ -103,6 +103,30 @@ describe('coordinator/share/key-turns', () => {
     assert.equal(queue.partition.isWaitingFull, false)
   })
 
+  it('keeps the rate limits of more keys than can take turns, without an idle slot', () => {
+    const keys = range(1, 70_000).map(String)
+    const queue = new Queue(keys, 1000, { ...KEYED, keyRateLimit: 1, keyRateIntervalMs: 1000 })
+    assert.equal(queue.drain().length, keys.length)
+    queue.failOver()
+    queue.keys.push('1', '30000', '70000', 'new')
+    assert.deepEqual(queue.drain(), [70_003])
+    queue.pass(1020)
+    assert.deepEqual(queue.drain(), range(70_000, 70_002))
+  })
+
+  it('stalls visibly at its limit on past starts, until they leave a shortened interval', () => {
+    const keys = range(1, 200).map(String)
+    const queue = new Queue(keys, 10, { ...KEYED, keyRateLimit: 1, keyRateIntervalMs: 1e6 })
+    queue.limit({ keys: 10, starts: 100 })
+    const { length } = queue.drain()
+    assert.deepEqual([length > 100 && length < 130, queue.partition.isStalled], [true, true])
+    queue.configure({ keyRateIntervalMs: 1000 })
+    assert.deepEqual(queue.drain(), [])
+    queue.failOver()
+    queue.pass(1020)
+    assert.deepEqual([queue.drain(), queue.partition.isStalled], [range(length, 199), false])
+  })
+
   it('divides the keys that a node can hold among its share-partitions', () => {
     const keys = range(1, KEYS_MAX).map(String)
     const queues = range(1, 8).map(() => new Queue(keys, 1000, KEYED))

@@ -6,13 +6,17 @@
  * Invariants: the records of a key open in offset order. Under a limit of n, only the first n open
  * records of a key get a turn. A successor therefore waits until the end of its predecessor is
  * stored, and a failover can neither reorder the records of a key nor exceed its limit.
+ *
+ * A key is *resting* if it has no unfinished record, and deliveries that count towards its rate
+ * limit. When room is needed, `retire` moves those to the past starts, which take far less of it.
  */
 import type { Clock } from '../../../../base/clock.ts'
 import { BoundedQueue } from '../../../../base/queue.ts'
 import { countWhile } from '../../../../base/sorted.ts'
 import { NO_KEY } from '../../../../base/wire/queue/key-id.ts'
-import { NO_POSITION, type StoredKey } from '../key-positions.ts'
-import { KeyRate } from './key-rate.ts'
+import { type KeyState, NO_POSITION, type StoredKey } from '../key-positions.ts'
+import { entryCountOf, PastStarts, packStarts, type StoredStarts } from '../past-starts.ts'
+import { KeyRate, windowEndOf } from './key-rate.ts'
 import { OffsetList, OffsetLists } from './offset-lists.ts'
 import type { KeyLimits } from './settings.ts'
 
@@ -69,6 +73,8 @@ export interface KeyRecords {
   readonly open: readonly number[]
 }
 
+type StoredKeys = Pick<KeyState, 'keys' | 'pastStarts'>
+
 export class KeyTurns {
   /** True if a key waits for the next write. */
   needsWrite = false
@@ -85,6 +91,9 @@ export class KeyTurns {
   readonly #crowded = new Set<Key>()
   readonly #sleeping = new Map<Key, number>()
   #wakeMs = Number.POSITIVE_INFINITY
+  readonly #resting = new Set<Key>()
+  readonly #past = new PastStarts()
+  readonly #unwrittenPast: StoredStarts[] = []
   /** The records that have taken a permit, and have not been delivered yet. */
   readonly #permitted = new Map<number, KeyRate>()
   /** The keys whose position must be stored once the frontier passes it, in order of position. */
@@ -97,17 +106,19 @@ export class KeyTurns {
   #firstWaiting = Number.POSITIVE_INFINITY
   #visits = 0
 
-  constructor(clock: Pick<Clock, 'nowMs'>, limits: KeyLimits, stored: readonly StoredKey[]) {
+  constructor(clock: Pick<Clock, 'nowMs'>, limits: KeyLimits, stored: StoredKeys) {
     this.#clock = clock
     this.#limits = limits
-    for (const one of stored) {
+    this.#past.add(stored.pastStarts)
+    this.needsWrite = this.#past.outlasts(this.#windowToMs)
+    for (const one of stored.keys) {
       const key = this.#keyOf(one.keyId)
       key.isStored = true
       key.position = one.position
       key.isBehind = one.position !== NO_POSITION
       if (key.isBehind) this.#behind.push(key)
       if (one.used + one.reserved > 0 && limits.keyRateLimit > 0) {
-        key.rate = KeyRate.of(one, clock.nowMs(), limits.keyRateIntervalMs)
+        this.#rateOf(key).restore(one, clock.nowMs(), limits.keyRateIntervalMs)
         // Otherwise each leader would count the reserved permits again.
         if (one.reserved > 0) this.#changed.add(key)
       }
@@ -118,6 +129,21 @@ export class KeyTurns {
 
   get keyCount(): number {
     return this.#keys.size
+  }
+
+  get restingCount(): number {
+    return this.#resting.size
+  }
+
+  get pastCount(): number {
+    return this.#past.size
+  }
+
+  /** No delivery so far counts towards a rate limit after this time. */
+  get #windowToMs(): number {
+    const { keyRateLimit, keyRateIntervalMs } = this.#limits
+    const nowMs = this.#clock.nowMs()
+    return keyRateLimit > 0 ? windowEndOf(nowMs, keyRateIntervalMs) : nowMs
   }
 
   get waitingCount(): number {
@@ -169,6 +195,22 @@ export class KeyTurns {
     return this.#keys.has(keyId)
   }
 
+  /** Forgets resting keys for as long as their deliveries fit among `pastMax` past starts. */
+  retire(pastMax: number): void {
+    this.#past.expire(this.#clock.nowMs())
+    let room = pastMax - this.#past.size
+    const retired: Key[] = []
+    for (const key of this.#resting) {
+      for (const step of key.rate!.steps) room -= entryCountOf(step)
+      if (room < 0) break
+      retired.push(key)
+      this.#forget(key)
+    }
+    const starts = packStarts(retired.map(({ id, rate }) => [id, rate!.steps] as const))
+    this.#past.add(starts)
+    this.#unwrittenPast.push(...starts)
+  }
+
   /** Yields all keys, or just one. */
   *records(keyId?: number): Generator<KeyRecords> {
     for (const key of keyId === undefined ? this.#keys.values() : [this.#keys.get(keyId)]) {
@@ -188,6 +230,7 @@ export class KeyTurns {
       key.rate?.limit(untilMs)
       this.#review(key)
     }
+    this.needsWrite ||= this.#past.outlasts(this.#windowToMs)
   }
 
   /** Adds a record that an earlier leader has opened. They precede all waiting records. */
@@ -316,7 +359,7 @@ export class KeyTurns {
   }
 
   /** Returns the changed keys for a write that begins. No record from `frontier` on has opened. */
-  onWriting(frontier: number): StoredKey[] {
+  onWriting(frontier: number): StoredKeys & Pick<KeyState, 'windowFromMs' | 'windowToMs'> {
     this.needsWrite = false
     this.#writing.ended = this.#writing.ended.concat(this.#ended)
     this.#ended = []
@@ -338,7 +381,12 @@ export class KeyTurns {
       if (isStored || wasStored) stored.set(keyId, { keyId, position, used, usedUntilMs, reserved })
     }
     this.#changed.clear()
-    return [...stored.values()]
+    const pastStarts = this.#unwrittenPast.splice(0)
+    const keys = [...stored.values()]
+    if (this.#past.size === 0) return { keys, pastStarts, windowFromMs: 0, windowToMs: 0 }
+    const [windowFromMs, windowToMs] = [this.#clock.nowMs(), this.#windowToMs]
+    this.#past.expire(windowFromMs, windowToMs)
+    return { keys, pastStarts, windowFromMs, windowToMs }
   }
 
   /** Called once the writes that have begun are stored. */
@@ -366,8 +414,24 @@ export class KeyTurns {
     if (key === undefined) {
       key = new Key(keyId)
       this.#keys.set(keyId, key)
-    }
+    } else if (key.rate !== undefined) this.#resting.delete(key)
     return key
+  }
+
+  #rateOf(key: Key): KeyRate {
+    if (key.rate === undefined) {
+      key.rate = new KeyRate(this.#past.stepsOf(key.id))
+      key.rate.limit(this.#windowToMs)
+    }
+    return key.rate
+  }
+
+  #forget(key: Key): void {
+    this.#keys.delete(key.id)
+    if (key.isStored) this.#changed.add(key)
+    if (key.rate === undefined) return
+    this.#resting.delete(key)
+    this.#sleeping.delete(key)
   }
 
   #push(key: Key, offset: number): void {
@@ -398,10 +462,10 @@ export class KeyTurns {
   #takePermit(key: Key, offset: number, nowMs: number): boolean {
     const { keyRateLimit } = this.#limits
     if (keyRateLimit === 0 || key.id === NO_KEY) return true
-    key.rate ??= new KeyRate()
-    key.rate.expire(nowMs)
-    const result = key.rate.take(keyRateLimit)
-    if (result === 'taken') this.#permitted.set(offset, key.rate)
+    const rate = this.#rateOf(key)
+    rate.expire(nowMs)
+    const result = rate.take(keyRateLimit)
+    if (result === 'taken') this.#permitted.set(offset, rate)
     else if (result === 'full') this.#sleep(key)
     else {
       this.#changed.add(key)
@@ -418,19 +482,17 @@ export class KeyTurns {
       ;(key.hasHadTurn ? this.#oldLine : this.#newLine).push(key)
     } else if (!key.hasWaiting && !key.open?.length) {
       key.rate?.expire(this.#clock.nowMs())
-      if (this.#sleep(key)) return
-      this.#keys.delete(key.id)
-      if (key.isStored) this.#changed.add(key)
+      if (!key.rate?.steps.length) return void this.#forget(key)
+      this.#resting.add(key)
+      this.#sleep(key)
     }
   }
 
-  /** Waits until a delivery leaves the key's window. Returns false if the window is empty. */
-  #sleep(key: Key): boolean {
-    const untilMs = key.rate?.expiryMs
-    if (untilMs === undefined) return false
+  /** Waits until a delivery leaves the key's window. */
+  #sleep(key: Key): void {
+    const untilMs = key.rate!.expiryMs
     this.#sleeping.set(key, untilMs)
     this.#wakeMs = Math.min(this.#wakeMs, untilMs)
-    return true
   }
 
   #wake(nowMs: number): void {

@@ -16,12 +16,16 @@ import type { BatchSource, LogBatch, OffsetRange } from './delivery.ts'
 import type { InFlight, Range } from './in-flight.ts'
 import type { KeyCounts } from './key-counts.ts'
 import { KeyTurns } from './key-turns.ts'
-import type { ScanUsage } from './scan-budget.ts'
+import { NOTHING, type ScanUsage } from './scan-budget.ts'
 import type { DeliverySettings } from './settings.ts'
 
 /** The scan stops at these limits, so that later records wait in the order of the log. */
 export const WAITING_MAX = 2_000_000
 export const KEYS_MAX = 50_000
+/** Their 8 MB must fit into one record of the coordinator, beside the rest of the state. */
+export const PAST_STARTS_MAX = 1_000_000
+/** Resting keys may exceed the limit on keys by this share, so that many are retired together. */
+const RESTING_SHARE = 0.1
 /** While positions cannot be stored, each unfinished record can add two stored batches. */
 export const UNPOSITIONED_MAX = 52_000
 /** Limits the time for which one scan blocks the event loop. */
@@ -49,7 +53,7 @@ export class KeyedBacklog {
    * meanwhile, `deleted` is the number of them that have been reported without this count.
    */
   #recount: { deleted: number | undefined } | undefined
-  #limits: ScanUsage = { records: 0, keys: 0 }
+  #limits: ScanUsage = NOTHING
   #dueMs = 0
   /** A record that finishes before its key is known holds up limited keys until it is stored. */
   #unsure: 'no' | 'unwritten' | 'writing' = 'no'
@@ -67,7 +71,7 @@ export class KeyedBacklog {
       const isOld = key.position !== NO_POSITION && key.position < stored!.startOffset
       return isOld ? { ...key, position: stored!.startOffset } : key
     })
-    this.turns = new KeyTurns(clock, settings, keys)
+    this.turns = new KeyTurns(clock, settings, { keys, pastStarts: stored?.pastStarts ?? [] })
     this.#scannedTo = flight.startOffset
     this.#caughtUpTo = this.turns.firstWaiting
     this.#frontier = flight.endOffset
@@ -83,8 +87,8 @@ export class KeyedBacklog {
   }
 
   get usage(): ScanUsage {
-    const { waitingCount, keyCount, openCount } = this.turns
-    return { records: waitingCount, keys: Math.max(0, keyCount - openCount) }
+    const { waitingCount, keyCount, openCount, pastCount } = this.turns
+    return { records: waitingCount, keys: Math.max(0, keyCount - openCount), starts: pastCount }
   }
 
   /** True if no record is waiting, and the stored state has no positions. */
@@ -201,7 +205,12 @@ export class KeyedBacklog {
   #hasRoom(offset: number, keyId: number): boolean {
     const { turns } = this
     const keysMax = Math.min(KEYS_MAX, this.#limits.keys + turns.openCount)
-    if (turns.keyCount >= keysMax && !turns.has(keyId)) return false
+    if (turns.keyCount >= keysMax && !turns.has(keyId)) {
+      if (turns.keyCount - turns.restingCount >= keysMax) return false
+      const allMax = keysMax * (1 + RESTING_SHARE)
+      if (turns.keyCount >= allMax) turns.retire(Math.min(PAST_STARTS_MAX, this.#limits.starts))
+      if (turns.keyCount >= allMax) return false
+    }
     if (offset < this.#countedTo) return true
     if (this.#waitingCount >= this.#limits.records) return false
     if (this.#settings.storesPositions) return this.#waitingCount < WAITING_MAX
@@ -286,7 +295,7 @@ export class KeyedBacklog {
     const frontier = this.#frontier
     const countedTo = Math.max(this.#countedTo, endOffset)
     const keys = this.turns.onWriting(frontier)
-    return { frontier, waitingCount: this.#waitingCount, countedTo, keys }
+    return { frontier, waitingCount: this.#waitingCount, countedTo, ...keys }
   }
 
   onStored(): void {

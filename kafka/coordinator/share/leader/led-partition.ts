@@ -75,6 +75,7 @@ type OpenState = Pick<
   | 'onForgotten'
   | 'holdsSuspect'
   | 'isWaitingFull'
+  | 'isStalled'
   | 'isKeyed'
   | 'withheldCount'
   | 'firstReady'

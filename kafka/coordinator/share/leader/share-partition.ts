@@ -66,6 +66,7 @@ export interface StoredState {
 
 /** Limits memory, because each record that waits for a retry can add a range and a stored batch. */
 const RETRYING_MAX = 50_000
+const NO_KEYS = { waitingCount: 0, keys: [], pastStarts: [], windowFromMs: 0, windowToMs: 0 }
 
 export class SharePartition {
   /** Records that failed without a dead-letter topic, and unfinished ones that were deleted. */
@@ -141,6 +142,11 @@ export class SharePartition {
     return keyed ? keyed.isFull || keyed.turns.isCrowded : this.#flight.retrying >= RETRYING_MAX
   }
 
+  /** True if only records beyond a limit on keys or on waiting records could be delivered. */
+  get isStalled(): boolean {
+    return this.#keyed?.isFull === true && this.readyCount === 0
+  }
+
   /** The number of records that wait for a turn of their key, or for a retry before it. */
   get withheldCount(): number {
     return this.#flight.count(WITHHELD) + (this.#keyed?.waitingCount ?? 0)
@@ -188,8 +194,11 @@ export class SharePartition {
       this.#keyed!.turns.storeAll()
     }
     const { endOffset } = flight
-    const none = { frontier: endOffset, waitingCount: 0, countedTo: endOffset, keys: [] }
-    const keys = this.#keyed?.onWriting() ?? none
+    const keys = this.#keyed?.onWriting() ?? {
+      ...NO_KEYS,
+      frontier: endOffset,
+      countedTo: endOffset,
+    }
     if (isFirst || previousId !== 0) this.#writeId = this.#deps.nextWriteId()
     const keyStates = this.#writeId === 0 ? [] : [{ ...keys, writeId: this.#writeId, previousId }]
     return {

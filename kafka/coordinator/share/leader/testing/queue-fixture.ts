@@ -9,7 +9,7 @@ import { ShareStates } from '../../share-states.ts'
 import type { Acknowledgement } from '../acknowledgements.ts'
 import type { BatchSource, LogBatch } from '../delivery.ts'
 import { ShareProbe } from '../probe.ts'
-import { ScanBudget } from '../scan-budget.ts'
+import { ScanBudget, type ScanUsage } from '../scan-budget.ts'
 import type { DeliverySettings } from '../settings.ts'
 import { SharePartition } from '../share-partition.ts'
 
@@ -113,6 +113,13 @@ export class Queue implements BatchSource {
   store(changes = this.partition.takeChanges()): void {
     assert.equal(this.perform(operations.WRITE, changes).errorCode, NONE)
     this.partition.onStored()
+  }
+
+  /** Lowers the limits of the node, and replaces the leader. */
+  limit(limits: Omit<ScanUsage, 'records'>): void {
+    const all = { ...limits, records: Number.POSITIVE_INFINITY }
+    this.scanBudget = new ScanBudget(all, all)
+    this.load()
   }
 
   configure(settings: Partial<DeliverySettings>): void {
