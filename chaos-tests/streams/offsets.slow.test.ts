@@ -10,6 +10,7 @@ import { adminOf } from '../../libraries/client/admin/admin.ts'
 import { deleteOffsets } from '../../libraries/client/admin/groups.ts'
 import { applyWholeReset } from '../../libraries/client/admin/offsets.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
+import { readDescription } from '../../libraries/client/admin/stream-topics.ts'
 import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { PARTITIONERS } from '../../libraries/client/partitioner.ts'
 import {
@@ -494,9 +495,33 @@ describe('the advice for an application that cannot continue', () => {
           return { sums: keyed.reduce('sums', (a, b) => a + b) }
         })
         await stage.expect(billing)
-        await assert.rejects(stage.checkReset(), /looked up prices, which is compacted/)
+        await assert.rejects(stage.checkReset(), /earlier rows of prices, which is compacted/)
         await stage.expect(meter(true))
-        await assert.rejects(stage.checkReset(), /looked up prices, which is compacted/)
+        await assert.rejects(stage.checkReset(), /earlier rows of prices, which is compacted/)
+      }))
+  }
+
+  const FROM_ROWS = {
+    updates: (rows: Table<string, number>) => rows.updates().count('n'),
+    'updates of a derived table': (rows: Table<string, number>) => {
+      const sums = rows.groupBy('all', () => 'all', string).count('rows-count')
+      const updates = sums.updates().keyBy('by-key', (_, key) => key, string)
+      return updates.count('n')
+    },
+    rows: (rows: Table<string, number>) => rows.groupBy('all', () => 'all', string).count('n'),
+  }
+  for (const [name, count] of Object.entries(FROM_ROWS)) {
+    it(`considers whether state from the ${name} of a compacted topic needs earlier rows`, () =>
+      play('updates', 1, async (stage) => {
+        await stage.site.create('prices', 1, { 'cleanup.policy': 'compact' })
+        await stage.site.write('prices', [{ key: 'tea', value: 1 }])
+        await stage.site.start('a', () => {
+          return app('meter', (t) => void count(t.table('rows', numbers('prices'))))
+        })
+        await stage.site.runFor(2000)
+        await stage.site.stop('a')
+        if (name === 'rows') await stage.checkReset()
+        else await assert.rejects(stage.checkReset(), /earlier rows of prices, which is compacted/)
       }))
   }
 
@@ -646,14 +671,15 @@ describe('an input that gains partitions', () => {
     it(`stores a form that only Java's placement leaves unchanged, with ${partitioner}`, () =>
       play('form', 3, async (stage) => {
         // A library that cannot inherit a partitioner rejects a store whose form has changed.
-        const form = () => stage.lastRun!.topology.topology['sums']!.form
+        const form = async () =>
+          (await stage.ask(readDescription(stage.requests, 'meter'))).topology!['sums']!.form
         stage.partitionOf = (key, count) => PARTITIONERS[partitioner]!(Buffer.from(key), count)!
         await stage.write(1)
         await stage.expect(meter())
-        const before = form()
+        const before = await form()
         for (const program of [rekeyed(), meter(true)]) {
           await stage.expect(program)
-          assert.equal(form() === before, partitioner === 'java')
+          assert.equal((await form()) === before, partitioner === 'java')
         }
       }))
   }

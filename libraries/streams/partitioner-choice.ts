@@ -1,19 +1,22 @@
 /**
  * Chooses the partitioner of a sub-topology, which its repartition topics, its queries and the
- * check of its keys all use: the declared one, or else the stored one, or else one that fits a
- * sample of its keys (decision 38).
+ * check of its keys all use (decision 38). The input topics of other programs decide: by the
+ * declared partitioner, or else the stored one, or else one that fits a sample of their keys. Until
+ * they do, and if there are none, the partitioner is one that fits the state.
  */
 
 import { bytesOf, textOf } from '../../base/byte-text.ts'
-import { UserError } from '../../base/errors.ts'
-import { topicExists } from '../client/admin/setup.ts'
+import type { UserError } from '../../base/errors.ts'
+import { conflict } from '../client/admin/stream-apps.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { BatchReader, type FetchedBatches } from '../client/fetched-batches.ts'
 import { Fetcher } from '../client/fetcher.ts'
 import { ownKeyOf } from '../client/topics/own-key.ts'
+import { operatorOf } from './doubts.ts'
 import type { Part, Source } from './graph/graph.ts'
 import { declaredIn, type PartitionerName, partitionBy } from './graph/partitioners.ts'
-import { CLOCK_KEY, PREFIX, storeKey } from './state/layout.ts'
+import { PlacedState, type PlacementDeps, type StoredNotes } from './placed-state.ts'
+import { StateError } from './state-error.ts'
 import type { Store } from './stores/store.ts'
 
 /** The number of distinct keys to sample, enough to make a chance match unlikely. */
@@ -21,34 +24,31 @@ const SAMPLE_KEYS = 12
 const SAMPLE_BYTES = 32 * 1024
 const SAMPLE_POLLS = 3
 const INFERRED: readonly PartitionerName[] = ['java', 'librdkafka']
+const KNOWN: readonly PartitionerName[] = [...INFERRED, 'kafkajs-legacy']
 
 /** The partition of each sampled key. */
 type Sample = Map<string, number>
 
-/** The facts that are stored beside an application's topology. */
-export interface StoredNotes {
-  noteOf(key: string): string | undefined
-  note(key: string, value: string): Promise<void>
-  refresh(): Promise<void>
-}
-
 export class PartitionerChoice {
-  /** Undefined while all keys fit both inferred partitioners. It does not change once it is set. */
-  name: PartitionerName | undefined
+  name: PartitionerName = 'java'
+  /** False while all input keys fit both inferred partitioners. Afterwards, `name` is final. */
+  isDecided = false
   /** Whether keys can be in other partitions than those of `name`, so that a query must search. */
   hasUnknownPlacement: boolean
   readonly hasRepartitionTopic: boolean
   readonly #cluster: Cluster
   readonly #part: Part
-  readonly #topology: StoredNotes
+  readonly #notes: StoredNotes
+  readonly #state: PlacedState
   /** The input topics that other programs write. */
   readonly #topics: readonly Source['topic'][]
   #isSampled = false
 
-  constructor(cluster: Cluster, part: Part, topology: StoredNotes) {
-    this.#cluster = cluster
+  constructor(deps: PlacementDeps, part: Part) {
+    this.#cluster = deps.cluster
     this.#part = part
-    this.#topology = topology
+    this.#notes = deps.notes
+    this.#state = new PlacedState(deps, part)
     // A table decides, because a stream is easier to repartition, and stops before it misses a row.
     const sources = part.sources.toSorted((a, b) => Number(!a.store) - Number(!b.store))
     this.#topics = sources.flatMap(({ source }) => (source!.isOwn ? [] : [source!.topic]))
@@ -56,72 +56,114 @@ export class PartitionerChoice {
     this.hasUnknownPlacement = part.sources.some(({ source }) => source!.partitioner === 'any')
   }
 
-  /** Chooses the partitioner if possible. Throws UserError if a declared one strands state. */
+  /** Whether only the state has asked for another partitioner than Java's. */
+  get isInherited(): boolean {
+    return this.name !== 'java' && this.hasRepartitionTopic && this.#stored() === undefined
+  }
+
+  /** Chooses the partitioner if possible. Throws UserError if records would miss their state. */
   async read(): Promise<void> {
     if (this.#isSampled) return
     const declared = declaredIn(this.#part)
-    if (declared !== undefined && declared !== 'any') return this.#declare(declared)
-    this.name ??= this.#stored()
-    for (const { name: topic, key: codec } of this.#topics) {
-      const sample = await sampleOf(this.#cluster, topic)
+    if (declared !== undefined && declared !== 'any') return this.#decide(declared, this.#topics)
+    const stored = this.#stored()
+    if (stored !== undefined) await this.#decide(stored, [])
+    for (const topic of this.#topics) {
+      const sample = await sampleOf(this.#cluster, topic.name)
+      const codec = topic.key
       // A schema may not be loaded yet, so such keys are not decoded.
       if (codec !== undefined && codec.framing === undefined) {
         const isForeign = (key: Buffer) => !ownKeyOf(codec, key, []).equals(key)
         this.hasUnknownPlacement ||= [...sample.keys()].map(bytesOf).some(isForeign)
       }
-      if (this.#count < 2) this.name ??= 'java'
+      if (this.#count < 2) await this.#decide('java', [])
       if (this.#isAmbiguous(sample)) continue
       await this.#infer(topic, sample)
       this.#isSampled = sample.size === SAMPLE_KEYS
       return
     }
+    if (this.isDecided) return
+    const name = await this.#fitting([...this.#state.noted, ...KNOWN])
+    // A fetched record may have decided meanwhile.
+    if (this.isDecided) return
+    this.name = name
+    this.isDecided = this.#topics.length === 0
+    await this.#state.note(name)
   }
 
   /** Chooses the partitioner before the first record that depends on it is processed. */
   async prepare(fetched: readonly FetchedBatches[]): Promise<void> {
-    const isExternal = ({ topic }: FetchedBatches) => this.#topics.some((one) => one.name === topic)
+    const topicOf = ({ topic }: FetchedBatches) => this.#topics.find((one) => one.name === topic)
     // Repartitioned records may look for the first rows that their table has had.
-    if (!fetched.every(isExternal)) await this.read()
-    for (const batches of fetched.filter(isExternal)) {
-      for (const reader = new BatchReader(batches); this.name === undefined && reader.next();) {
+    if (!fetched.every(topicOf)) await this.read()
+    for (const batches of fetched.filter(topicOf)) {
+      for (const reader = new BatchReader(batches); !this.isDecided && reader.next();) {
         const { key, partition } = reader.record()
         const sample: Sample = new Map(key === null ? [] : [[textOf(key), partition]])
         if (this.#isAmbiguous(sample)) continue
         await this.read()
-        if (this.name === undefined) await this.#infer(batches.topic, sample)
+        if (!this.isDecided) await this.#infer(topicOf(batches)!, sample)
       }
     }
   }
 
-  async #declare(name: PartitionerName): Promise<void> {
-    if (this.name !== undefined) return
-    const store = this.#stored() === name ? undefined : await this.#strandedBy(name)
-    if (store !== undefined) {
-      const text = `the state of ${store} was not partitioned with the partitioner '${name}'`
-      throw new UserError(`${text}; give ${store} a new name`, 1, { code: 'conflict' })
-    }
-    for (const topic of this.#topics) await this.#topology.note(this.#keyOf(topic.name), name)
-    this.name = name
-  }
-
-  async #infer(topic: string, sample: Sample): Promise<void> {
-    if (this.name === undefined) {
-      const isCrc = this.#fits('librdkafka', sample) && !(await this.#strandedBy('librdkafka'))
+  async #infer(topic: Source['topic'], sample: Sample): Promise<void> {
+    if (!this.isDecided) {
       // Another process may have chosen since this one started.
-      await this.#topology.refresh()
-      const name = this.#stored() ?? (isCrc ? 'librdkafka' : 'java')
-      if (this.#stored() === undefined) await this.#topology.note(this.#keyOf(topic), name)
-      this.name ??= name
+      await this.#notes.refresh()
+      const stored = this.#stored()
+      const inferred = INFERRED.find((name) => this.#fits(name, sample))
+      const name = stored ?? inferred ?? this.#state.noted[0] ?? 'java'
+      await this.#decide(name, stored === undefined ? [topic] : [])
     }
     this.hasUnknownPlacement ||= !this.#fits(this.name, sample)
   }
 
+  /** Adopts the partitioner of the input, and notes it for the `topics` that have shown it. */
+  async #decide(name: PartitionerName, topics: readonly Source['topic'][]): Promise<void> {
+    if (this.isDecided) return
+    await this.#fitting([name])
+    for (const topic of topics) await this.#notes.note(this.#keyOf(topic.name), name)
+    await this.#state.note(name)
+    this.name = name
+    this.isDecided = true
+  }
+
+  /** Returns the first partitioner that fits the state. Throws UserError if none does. */
+  async #fitting(candidates: readonly PartitionerName[]): Promise<PartitionerName> {
+    let stranded: Store | undefined
+    for (const name of new Set(candidates)) {
+      const store = await this.#state.strandedBy(name)
+      if (store === undefined) return name
+      stranded ??= store
+    }
+    throw this.#strandedError(stranded!, candidates)
+  }
+
+  #strandedError(store: Store, candidates: readonly PartitionerName[]): UserError {
+    const inputs = this.#topics.map(({ name }) => name).join(' and ')
+    const placed =
+      candidates.length > 1
+        ? 'were placed by no known partitioner'
+        : `were not placed by the partitioner '${candidates[0]}' of ${inputs}`
+    const problem = `the keys of ${operatorOf(store)} ${placed}, so records would miss their state`
+    const ways = [
+      this.hasRepartitionTopic && !store.isCopy && 'To keep the state, revert the change',
+      this.#part.stores.some((node) => node.store!.isCopy) &&
+        'A lookup finds every row of a table that is read with { global: true }, under a new name',
+      !this.hasRepartitionTopic &&
+        "If the producers' placement is right, declare it with the option partitioner: 'java', " +
+          "'librdkafka', 'kafkajs-legacy', or 'any' for a rule of their own",
+    ].filter((way) => way !== false)
+    return store.isCopy ? conflict([problem, ...ways].join('. ')) : new StateError(problem, ways)
+  }
+
   #keyOf(topic: string): string {
-    return partitionerKeyOf(this.#cluster, topic)
+    return `partitioner ${topic} ${this.#cluster.known(topic)?.id}`
   }
 
   #stored(): PartitionerName | undefined {
-    const names = this.#topics.map(({ name }) => this.#topology.noteOf(this.#keyOf(name)))
+    const names = this.#topics.map(({ name }) => this.#notes.noteOf(this.#keyOf(name)))
     return names.find((name) => name !== undefined) as PartitionerName | undefined
   }
 
@@ -136,47 +178,9 @@ export class PartitionerChoice {
   #isAmbiguous(sample: Sample): boolean {
     return INFERRED.every((name) => this.#fits(name, sample))
   }
-
-  /** Returns a store whose keys repartitioned records would no longer reach with a partitioner. */
-  async #strandedBy(partitioner: PartitionerName): Promise<string | undefined> {
-    const earlier = [this.#stored() ?? INFERRED].flat()
-    for (const { store } of this.hasRepartitionTopic ? this.#part.stores : []) {
-      const sample = await sampleState(this.#cluster, store!)
-      const isFit = (one: PartitionerName) => this.#fits(one, sample)
-      if (!isFit(partitioner) && earlier.some(isFit)) return store!.name
-    }
-    return undefined
-  }
 }
 
-/** Returns the key under which the partitioner of an input topic is noted. */
-export function partitionerKeyOf(cluster: Cluster, topic: string): string {
-  return `partitioner ${topic} ${cluster.known(topic)?.id}`
-}
-
-/** Whether a store has a changelog whose entries show the record keys that placed them. */
-export async function hasPlacedKeys(cluster: Cluster, store: Store): Promise<boolean> {
-  const { isCopy, isPlaced, kind, changelog } = store
-  if (isCopy || !isPlaced || kind === 'subscriptions' || kind === 'join') return false
-  return cluster.known(changelog) !== undefined || topicExists(cluster, changelog)
-}
-
-/** Returns the record key in the key of a changelog entry, if it has one. */
-export function recordKeyOf({ kind }: Store, key: string): string | undefined {
-  const own = storeKey(kind, key)
-  return own === CLOCK_KEY ? undefined : own?.slice(PREFIX[kind])
-}
-
-async function sampleState(cluster: Cluster, store: Store): Promise<Sample> {
-  if (!(await hasPlacedKeys(cluster, store))) return new Map()
-  return sampleOf(cluster, store.changelog, (key) => recordKeyOf(store, key))
-}
-
-async function sampleOf(
-  cluster: Cluster,
-  topic: string,
-  keyOf = (key: string): string | undefined => key,
-): Promise<Sample> {
+async function sampleOf(cluster: Cluster, topic: string): Promise<Sample> {
   const sample: Sample = new Map()
   const { length } = (await cluster.topic(topic)).partitions
   if (length < 2) return sample
@@ -186,8 +190,7 @@ async function sampleOf(
   for (let polls = 0; polls < SAMPLE_POLLS; polls++) {
     const records = await consumer.poll()
     for (const { key, partition } of records) {
-      const own = key === null ? undefined : keyOf(textOf(key))
-      if (own !== undefined && sample.set(own, partition).size === SAMPLE_KEYS) return sample
+      if (key !== null && sample.set(textOf(key), partition).size === SAMPLE_KEYS) return sample
     }
     if (records.length === 0) break
   }

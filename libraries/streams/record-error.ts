@@ -74,11 +74,13 @@ export function failedResult(
   if (position !== undefined && position.offset >= 0) {
     return { operator, what: nameOf(position), position, record }
   }
-  return {
-    operator,
-    what: `its result for key ${String(key).slice(0, KEY_CHARACTERS_MAX)}`,
-    record,
-  }
+  return { operator, what: `its result for key ${shownKey(row.key)}`, record }
+}
+
+/** Formats a decoded key for a message. */
+export function shownKey(key: unknown): string {
+  const text = key instanceof Uint8Array ? `0x${key.toHex()}` : key
+  return (typeof text === 'string' ? text : String(jsonOf(text))).slice(0, KEY_CHARACTERS_MAX)
 }
 
 function nameOf({ topic, partition, offset }: Position): string {

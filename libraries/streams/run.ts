@@ -66,7 +66,8 @@ export class Run implements RunContext {
     this.options = options
     this.checkpoints = new Checkpoints(cluster, app)
     this.topology = new StoredTopology(cluster, app)
-    this.topics = new TopicWatch(cluster, app, this.topology)
+    const waiter = () => this.tasks.waiter
+    this.topics = new TopicWatch({ cluster, app, notes: this.topology, waiter })
     this.tasks = this.#makeTasks()
     this.#assignment = new Assignment(this)
     this.finished = new Promise((resolve, reject) => {
@@ -146,7 +147,8 @@ export class Run implements RunContext {
     await commits.committer.open()
     await membership.start()
     await this.#advised(this.#assignment.whenOpen())
-    if (!this.isClosed) await this.withRetries(() => this.topology.confirm())
+    const isInherited = (topic: string) => this.topics.facts.hasInheritedPartitioner(topic)
+    if (!this.isClosed) await this.withRetries(() => this.topology.confirm(isInherited))
     this.#enter({ name: 'running' })
     if (this.isClosed) return
     // Processing begins last, so that a `watch()` right after the start misses no change.

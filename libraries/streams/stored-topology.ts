@@ -19,12 +19,11 @@ import {
   sourcesOf,
   startAtOf,
 } from './graph/definition.ts'
-import type { PartitionerName } from './graph/partitioners.ts'
 import { internalTopicsOf } from './graph/topics.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
 import type { Output, Position, TopicPartition } from './partition.ts'
+import { PLACEMENT_NOTE } from './placed-state.ts'
 import { committedPositions, type GroupPosition } from './predecessors.ts'
-import { inheritedPartitioners } from './rekeyed-state.ts'
 import { checkFunctions } from './release-check.ts'
 import { stateFetcher, TopicChangelog } from './state/changelog.ts'
 import { StateError } from './state-error.ts'
@@ -59,8 +58,6 @@ const startIdOf = (topic: string): string => `${topic} start`
 
 export class StoredTopology {
   topology: Topology = {}
-  /** The partitioners that repartition topics and changelogs have taken over from an input. */
-  inherited: ReadonlyMap<string, PartitionerName> = new Map()
   readonly #cluster: Cluster
   readonly #app: Definition
   readonly #topic: string
@@ -107,12 +104,14 @@ export class StoredTopology {
     })
     const deps = { cluster, waiter, exists: (topic: string) => this.#exists(topic) }
     await checkFunctions(deps, app, positions)
-    this.inherited = await inheritedPartitioners(cluster, app, this, hasRun ? stored : {})
+    // A release that writes no checkpoints does not keep these notes true either.
+    for (const key of stored[CHECKPOINTS]?.isRemoved ? this.#stored.keys() : [])
+      if (key.startsWith(PLACEMENT_NOTE)) this.#notes.set(key, '')
     if (hasRun || checkpoints.hasProgress) this.#noteLostInput(stored, next)
     this.#noteFirstCounts(positions)
     const starts = await this.#startsOf(stored, positions)
     this.topology = {
-      ...withInherited(app.name, next, this.inherited),
+      ...next,
       ...starts,
       ...(hasState(app) && { [CHECKPOINTS]: CHECKPOINT_STORE }),
     }
@@ -264,10 +263,10 @@ export class StoredTopology {
   /**
    * Stores the description. Call this once the program has started, so that a failure leaves none.
    */
-  async confirm(): Promise<void> {
+  async confirm(isInherited: (changelog: string) => boolean): Promise<void> {
     if (Object.keys(this.topology).length === 0) return
-    this.#notes.set(KEY, JSON.stringify(this.topology))
     const app = this.#app
+    this.#notes.set(KEY, JSON.stringify(withInherited(app.name, this.topology, isInherited)))
     await this.#prepareTopic()
     for (const topic of [...inputsOf(app), ...internalTopicsOf(app), this.#topic]) {
       const id = this.#cluster.known(topic)?.id ?? ZERO_UUID

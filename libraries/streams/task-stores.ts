@@ -9,6 +9,7 @@ import { Dataflow, reachable } from './graph/dataflow.ts'
 import type { Definition } from './graph/definition.ts'
 import type { Backfill, LoadedStore, Node } from './graph/graph.ts'
 import type { Position } from './partition.ts'
+import { shownKey } from './record-error.ts'
 import {
   type CommittedStore,
   type StoredValue,
@@ -284,7 +285,8 @@ function rejectUntimedDeletions(
   const timed = flow.nodes.filter(({ lookedUp, timing }) => (lookedUp ?? timing) !== undefined)
   const upstream = reachable(timed, (node) => flow.dependencies(node))
   if (![...upstream].some((node) => node.store === store)) return
-  const keys = staleRows.slice(0, KEYS_SHOWN_MAX).map(([key]) => bytesOf(key).toString())
+  const shown = staleRows.slice(0, KEYS_SHOWN_MAX)
+  const keys = shown.map(([key]) => shownKey(store.key.decode(bytesOf(key))))
   const more = staleRows.length - keys.length
   const text =
     `table ${store.name} has missed the tombstones of the keys ${keys.join(', ')}` +

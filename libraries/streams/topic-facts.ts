@@ -9,7 +9,7 @@ import { type PartitionerName, placedTopicsOf } from './graph/partitioners.ts'
 import { internalTopicsOf, ROW_BYTES_MIN, rowTopicsOf, type TopicFacts } from './graph/topics.ts'
 import { trySetting } from './internal-topic.ts'
 import { PartitionerChoice } from './partitioner-choice.ts'
-import type { StoredTopology } from './stored-topology.ts'
+import type { PlacementDeps } from './placed-state.ts'
 import type { Store } from './stores/store.ts'
 
 /** Kafka's default `max.message.bytes`. */
@@ -26,23 +26,21 @@ export class ClusterTopics implements TopicFacts {
   #rowBytes = Infinity
   readonly #cluster: Cluster
   readonly #app: Definition
-  readonly #topology: StoredTopology
   /** The size limit of each topic that has been written to, or undefined while it is unknown. */
   readonly #maxBytes = new Map<string, number | undefined>()
   /** The topics of tables that lose no rows to retention. */
   readonly #compacted = new Set<string>()
   /** The size limit that was last requested for each internal topic. */
   readonly #requestedBytes = new Map<string, number>()
-  /** The partitioner of each topic, unless the application places all the keys that meet there. */
+  /** The partitioner of each topic whose keys meet state or other keys. */
   readonly #choices = new Map<string, PartitionerChoice>()
 
-  constructor(cluster: Cluster, app: Definition, topology: StoredTopology) {
+  constructor(deps: PlacementDeps) {
+    const { cluster, app } = deps
     this.#cluster = cluster
     this.#app = app
-    this.#topology = topology
     for (const part of app.parts) {
-      if (part.sources.every(({ source }) => source!.isOwn)) continue
-      const choice = new PartitionerChoice(cluster, part, topology)
+      const choice = new PartitionerChoice(deps, part)
       if (part.stores.length === 0 && !choice.hasRepartitionTopic) continue
       for (const topic of placedTopicsOf(part)) this.#choices.set(topic, choice)
     }
@@ -73,7 +71,11 @@ export class ClusterTopics implements TopicFacts {
   }
 
   partitionerOf(topic: string): PartitionerName {
-    return this.#choices.get(topic)?.name ?? this.#topology.inherited.get(topic) ?? 'java'
+    return this.#choices.get(topic)?.name ?? 'java'
+  }
+
+  hasInheritedPartitioner(topic: string): boolean {
+    return this.#choices.get(topic)?.isInherited === true
   }
 
   hasUnknownPlacement(topic: string): boolean {
@@ -81,7 +83,7 @@ export class ClusterTopics implements TopicFacts {
   }
 
   lacksPartitioner(topic: string): boolean {
-    return this.#choices.has(topic) && this.#choices.get(topic)!.name === undefined
+    return this.#choices.get(topic)?.isDecided === false
   }
 
   backupOf(store: Store): string | undefined {
@@ -96,7 +98,7 @@ export class ClusterTopics implements TopicFacts {
 
   /** Whether a repartition topic is joined with a topic that has had too few records to tell. */
   get isUndecided(): boolean {
-    return [...this.#choices.values()].some((one) => one.hasRepartitionTopic && !one.name)
+    return [...this.#choices.values()].some((one) => one.hasRepartitionTopic && !one.isDecided)
   }
 
   /** Finds the tables that can lose rows. Call this once, before the topics are created. */
@@ -158,7 +160,7 @@ export class ClusterTopics implements TopicFacts {
   /** Chooses the partitioners that fetched records depend on. */
   async prepare(fetched: readonly FetchedBatches[]): Promise<void> {
     for (const [choice, own] of Map.groupBy(fetched, ({ topic }) => this.#choices.get(topic))) {
-      if (choice?.name === undefined) await choice?.prepare(own)
+      if (choice?.isDecided === false) await choice.prepare(own)
     }
   }
 }

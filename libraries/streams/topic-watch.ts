@@ -5,7 +5,7 @@ import { enforceDeadlines } from './erasure.ts'
 import { type Definition, inputsOf } from './graph/definition.ts'
 import { internalTopicsOf } from './graph/topics.ts'
 import type { TopicPartition } from './partition.ts'
-import type { StoredTopology } from './stored-topology.ts'
+import type { PlacementDeps } from './placed-state.ts'
 import { ClusterTopics } from './topic-facts.ts'
 import { prepareTopics } from './topic-setup.ts'
 
@@ -44,10 +44,10 @@ export class TopicWatch {
   readonly #counts = new Map<string, number>()
   #firstCounts: ReadonlyMap<string, number> = new Map()
 
-  constructor(cluster: Cluster, app: Definition, topology: StoredTopology) {
-    this.#cluster = cluster
-    this.#app = app
-    this.facts = new ClusterTopics(cluster, app, topology)
+  constructor(deps: PlacementDeps) {
+    this.#cluster = deps.cluster
+    this.#app = deps.app
+    this.facts = new ClusterTopics(deps)
   }
 
   /** Checks and creates the topics. Throws UserError, KafkaError or ClientError. */

@@ -12,7 +12,7 @@ import { ROW_CHANGES } from './flow/tables/table.ts'
 import { Dataflow, reachable } from './graph/dataflow.ts'
 import { changelogOf, type Definition, inputsOf } from './graph/definition.ts'
 import type { HeldWork, Node } from './graph/graph.ts'
-import { declaredIn, type PartitionerName } from './graph/partitioners.ts'
+import { declaredIn } from './graph/partitioners.ts'
 import type { Position } from './partition.ts'
 import { formOf } from './stores/store-form.ts'
 
@@ -23,8 +23,8 @@ export interface OperatorState {
   readonly keys: string
   /** The input topics from which its records come, through any repartition topics. */
   readonly sources?: readonly string[]
-  /** The topics of the tables in which its records have looked up rows, in any release. */
-  readonly lookedUp?: readonly string[]
+  /** The topics of the tables whose earlier rows have affected its state, in any release. */
+  readonly history?: readonly string[]
   /** Set if its keys come from a topic with the partitioner 'any'. */
   readonly hasAnyPlacement?: true
   /** Whether its key codec leaves the bytes of a key as they are. */
@@ -111,13 +111,13 @@ export function compareTopology(app: Definition, comparison: Comparison): Topolo
     const isAdded = node.follows !== undefined && isNew && (before === undefined || isRemoved)
     const count = addedCount + Number(isAdded === true)
     const { holdsWork } = node
-    const lookedUp = [...new Set([...(before?.lookedUp ?? []), ...lookedUpBy(flow, upstream)])]
+    const history = [...new Set([...(before?.history ?? []), ...historyOf(flow, upstream)])]
     const isAny = declaredIn(flow.partOf(node)) === 'any'
     next[id] = {
       ...own,
       ...(count > 0 && { addedCount: count }),
       ...(holdsWork && { holdsWork }),
-      ...(lookedUp.length > 0 && { lookedUp }),
+      ...(history.length > 0 && { history }),
       ...(isAny && { hasAnyPlacement: true }),
     }
   }
@@ -199,9 +199,11 @@ function sourcesIn(nodes: Iterable<Node>): string[] {
   ]
 }
 
-/** Returns the topics of the tables whose rows reach the lookups among some operators. */
-function lookedUpBy(flow: Dataflow, nodes: Iterable<Node>): string[] {
-  const tables = [...nodes].flatMap(({ lookedUp }) => lookedUp ?? [])
+/** Returns the topics of the tables whose rows reach some operators by a lookup or as updates. */
+function historyOf(flow: Dataflow, nodes: Iterable<Node>): string[] {
+  const tables = [...nodes].flatMap(({ lookedUp = [], inputs }) => {
+    return inputs.flatMap(({ node, isUpdates }) => (isUpdates ? node : [])).concat(lookedUp)
+  })
   const upstream = reachable(tables, (one) => flow.dependencies(one))
   return [...upstream].flatMap(({ store }) => (store?.isCopy ? store.changelog : []))
 }
@@ -213,11 +215,11 @@ const INHERITED = ' with an inherited partitioner, which needs a newer version o
 export function withInherited(
   app: string,
   topology: Topology,
-  inherited: ReadonlyMap<string, PartitionerName>,
+  isInherited: (changelog: string) => boolean,
 ): Topology {
   const entries = Object.entries(topology).map(([name, state]) => {
-    const isJava = (inherited.get(changelogOf(app, name)) ?? 'java') === 'java'
-    return [name, isJava ? state : { ...state, form: state.form + INHERITED }] as const
+    const isMarked = isInherited(changelogOf(app, name))
+    return [name, isMarked ? { ...state, form: state.form + INHERITED } : state] as const
   })
   return Object.fromEntries(entries)
 }

@@ -39,8 +39,8 @@ export async function rebuildVerdict(requests: AdminRequests, app: string): Prom
   const read = hasCheckpoints(description) ? [] : await committedTopics(requests, app)
   // Any input may have fed a topic that the application writes.
   const feeding = written.size > 0 ? [...ids.keys()].filter((one) => !isChangelog(app, one)) : []
-  const lookedUp = current.flatMap(([, operator]) => operator.lookedUp ?? [])
-  const all = new Set([...named, ...lookedUp, ...read.map(({ name }) => name), ...feeding])
+  const history = current.flatMap(([, operator]) => operator.history ?? [])
+  const all = new Set([...named, ...history, ...read.map(({ name }) => name), ...feeding])
   const inputs = [...all].filter((topic) => !isRepartitionTopic(app, topic))
   const own = app + TOPOLOGY_SUFFIX
   const present = await topicIds(requests, [own, ...inputs])
@@ -52,10 +52,10 @@ export async function rebuildVerdict(requests: AdminRequests, app: string): Prom
   for (const topic of lost.keys()) return gone(topic)
   const filled: string[] = []
   for (const topic of inputs) {
-    // A table needs only its current rows, but a lookup needs those of its record's time.
-    const isLookedUp = lookedUp.includes(topic)
+    // A table needs only its current rows, but its lookups and updates need the earlier ones.
+    const needsHistory = history.includes(topic)
     const isRows =
-      !isLookedUp && current.some(([, { form, keys }]) => keys === topic && isTable(form))
+      !needsHistory && current.some(([, { form, keys }]) => keys === topic && isTable(form))
     // In a restored or mirrored cluster, all topics have new IDs.
     const isReplaced = ids.get(own) === present.get(own) && ids.get(topic) !== present.get(topic)
     if (!present.has(topic) || (isReplaced && ids.has(topic) && !isRows)) return gone(topic)
@@ -74,7 +74,7 @@ export async function rebuildVerdict(requests: AdminRequests, app: string): Prom
       )
     }
     if (isRows || !policy.includes('compact')) continue
-    const subject = isLookedUp ? `its records have looked up ${topic}, which` : topic
+    const subject = needsHistory ? `it depends on the earlier rows of ${topic}, which` : topic
     return incomplete(`${subject} is compacted, so it keeps only the last record of each key`)
   }
   const loop = filled.find((topic) => written.has(topic))

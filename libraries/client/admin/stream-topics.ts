@@ -34,7 +34,7 @@ interface Operator {
   readonly form: string
   readonly keys: string
   readonly sources?: readonly string[]
-  readonly lookedUp?: readonly string[]
+  readonly history?: readonly string[]
   readonly hasAnyPlacement?: true
   isRemoved?: true
 }

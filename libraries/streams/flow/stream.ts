@@ -680,6 +680,7 @@ export class Flow {
     const own = {
       ...this.#store('table', name, keyOf(from, name), storedJson),
       isPlaced: false,
+      hasKeyPrefix: true,
       form: `the keys of distinct${options.by === undefined ? '' : ' with the results of by'}`,
     }
     const store = options.untilMs === undefined ? own : withDeadlines(own, options.untilMs)

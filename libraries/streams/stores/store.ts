@@ -31,6 +31,8 @@ export interface Store {
   readonly changelog: string
   /** Whether an entry's key is the one that has determined its partition. */
   readonly isPlaced: boolean
+  /** Set if an entry's key only begins with that key, after its length. */
+  readonly hasKeyPrefix?: boolean
   /** Whether the changelog is an input topic, which this application reads but does not write. */
   readonly isCopy: boolean
   /** Whether every instance has all partitions. */

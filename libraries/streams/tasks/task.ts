@@ -323,10 +323,10 @@ export class Task implements StepsOwner, Worker {
     return true
   }
 
-  /** Passes on a record that was repartitioned before the right partitioner was known. */
+  /** Passes on a record that was repartitioned before the present partitioner was chosen. */
   #isRerouted(input: Input): boolean {
+    if (input.nodes[0]!.source!.isAddressed) return false
     const partitioner = this.#deps.topics.partitionerOf(input.topic)
-    if (partitioner === 'java') return false
     const count = this.#deps.topics.partitionCount(input.topic)
     const partition = partitionBy(partitioner, input.record.keyBytes!, count)
     if (partition === this.partition) return false

@@ -251,9 +251,8 @@ function foreignKeyJoin(wiring: Wiring, name: string, spec: ForeignKeyJoin, code
     value: responseCodec(right.value),
   }
   const stored = wiring.store(`${name}-subscription-store`, right.key, subscriptionCodec)
-  wiring.add(
-    respond(spec.right, resultsOf(subscriptions), { ...stored, kind: 'subscriptions' }, topic),
-  )
+  const layout = { kind: 'subscriptions', hasKeyPrefix: true } as const
+  wiring.add(respond(spec.right, resultsOf(subscriptions), { ...stored, ...layout }, topic))
   const responses = [resultsOf(wiring.feedback(topic)), { node: subscriber, port: NO_FOREIGN_KEY }]
   const check = checkOf(wiring, store)
   const join: Combine = (value, row, key) => check(spec.join(value, row, key), key)
