@@ -3,10 +3,13 @@ import { integerOf, numberOf } from './json-text.ts'
 import { mismatch, type Style } from './schema.ts'
 import { Typed } from './typed.ts'
 
-const VARINT_BYTES_MAX = 10
-/** A varint of this many bytes has 49 bits, which a double holds exactly. */
-const SMALL_VARINT_BYTES = 7
-const SMALL_MAX = 2 ** 49
+const VARINT_BITS_MAX = 70
+const WORD = 2 ** 32
+/** Up to these lengths, a loop over ASCII text is faster than a call into Node.js. */
+const LOOP_READ_MAX = 24
+const LOOP_WRITE_MAX = 20
+/** Longer text is measured first, instead of reserving three bytes for each code unit. */
+const UNMEASURED_MAX = 16 * 1024
 const FLOAT_DIGITS_MAX = 9
 
 /** An integer that a double can hold exactly becomes a number. */
@@ -38,14 +41,16 @@ export function shortestFloat(value: number): number {
 // The functions that expect a kind of value throw InvalidValueError.
 
 export function expectInteger(value: unknown, bits: 32 | 64, isSigned = true): number | bigint {
-  const integer = integerOf(value)
-  const limit = 2 ** (isSigned ? bits - 1 : bits)
-  if (integer !== undefined && integer >= (isSigned ? -limit : 0) && integer < limit) return integer
+  const integer = Number.isSafeInteger(value) ? (value as number) : integerOf(value)
+  const count = bits === 32 ? WORD : WORD * WORD
+  const min = isSigned ? -count / 2 : 0
+  if (integer !== undefined && integer >= min && integer < min + count) return integer
   throw mismatch(`${isSigned ? 'an' : 'an unsigned'} integer of ${bits} bits`, value)
 }
 
 /** A number becomes the nearest value of the type. */
 export function expectFloat(value: unknown, type: 'float' | 'double', style: Style): number {
+  if (typeof value === 'number' && type === 'double') return value
   const isWord = style === 'json' && ['NaN', 'Infinity', '-Infinity'].includes(value as string)
   const number = isWord ? Number(value) : numberOf(value)
   if (number === undefined) throw mismatch('a number', value)
@@ -54,10 +59,9 @@ export function expectFloat(value: unknown, type: 'float' | 'double', style: Sty
   throw mismatch(`within the range of a ${type}`, value)
 }
 
-/** Returns the size of a string in UTF-8. */
-export function expectText(value: unknown): number {
+export function expectText(value: unknown): string {
   if (typeof value !== 'string') throw mismatch('a string', value)
-  return Buffer.byteLength(value)
+  return value
 }
 
 export function expectBytes(value: unknown, style: Style): Uint8Array {
@@ -73,67 +77,138 @@ export function expectBytes(value: unknown, style: Style): Uint8Array {
 
 const urlSafe = (character: string) => ({ '+': '-', '/': '_' })[character] ?? ''
 
+/** Returns the integer with these two words, as a bigint only if a double would round it. */
+function joined(high: number, low: number): number | bigint {
+  const value = high * WORD + (low >>> 0)
+  return Number.isSafeInteger(value) ? value : (BigInt(high) << 32n) + BigInt(low >>> 0)
+}
+
+const signed = (high: number, low: number) => (high === low >> 31 ? low : joined(high, low))
+
+const lowWordOf = (value: number | bigint): number =>
+  typeof value === 'number' ? value | 0 : Number(BigInt.asIntN(32, value))
+
+const highWordOf = (value: number | bigint): number =>
+  typeof value === 'number' ? Math.floor(value / WORD) | 0 : Number(BigInt.asIntN(32, value >> 32n))
+
+/** An array of each length, for the arguments of `String.fromCharCode`. */
+const CODES = Array.from({ length: LOOP_READ_MAX + 1 }, (_, length) =>
+  Array.from({ length }, () => 0),
+)
+
+const endsEarly = () => new Error('the data ends too early')
+
 /** A bounds-checked cursor. */
 export class ByteReader {
+  readonly bytes: Buffer
   /** Setting an earlier offset reads the same bytes again. */
   offset = 0
-  readonly #bytes: Buffer
+  /** Setting this limits the reader to a part of the bytes. */
+  end = 0
+  /** The high word of the last varint. */
+  #high = 0
 
-  constructor(bytes: Buffer) {
-    this.#bytes = bytes
+  constructor(bytes: Buffer, start = 0) {
+    this.bytes = bytes
+    this.offset = start
+    this.end = bytes.length
   }
 
   get leftBytes(): number {
-    return this.#bytes.length - this.offset
+    return this.end - this.offset
+  }
+
+  /** Returns the offset of the bytes that it has skipped. */
+  skip(count: number): number {
+    const start = this.offset
+    if (!(count >= 0 && count <= this.end - start)) throw endsEarly()
+    this.offset = start + count
+    return start
   }
 
   take(count: number): Buffer {
-    return this.#bytes.subarray(this.#skip(count), this.offset)
+    return this.bytes.subarray(this.skip(count), this.offset)
   }
 
   text(count: number): string {
-    return this.#bytes.toString('utf8', this.#skip(count), this.offset)
+    const { bytes } = this
+    const start = this.skip(count)
+    if (count <= LOOP_READ_MAX) {
+      const codes = CODES[count]!
+      let at = 0
+      for (; at < count && bytes[start + at]! < 0x80; at++) codes[at] = bytes[start + at]!
+      if (at === count) return String.fromCharCode.apply(null, codes)
+    }
+    // Without a name, Node.js does not have to look the encoding up.
+    return bytes.toString(undefined, start, this.offset)
   }
 
   byte(): number {
-    return this.#bytes[this.#skip(1)]!
+    return this.bytes[this.skip(1)]!
   }
 
   float(): number {
-    return shortestFloat(this.#bytes.readFloatLE(this.#skip(4)))
+    return shortestFloat(this.bytes.readFloatLE(this.skip(4)))
   }
 
   double(): number {
-    return this.#bytes.readDoubleLE(this.#skip(8))
+    return this.bytes.readDoubleLE(this.skip(8))
   }
 
-  /** Returns a bigint only if the varint is long. */
+  fixed32(): number {
+    return this.bytes.readInt32LE(this.skip(4))
+  }
+
+  fixed64(isSigned: boolean): number | bigint {
+    const low = this.fixed32()
+    const high = this.fixed32()
+    return joined(isSigned ? high : high >>> 0, low)
+  }
+
+  /** Reads a varint, and returns its low 32 bits with a sign. */
+  int32(): number {
+    const at = this.offset
+    if (at >= this.end || this.bytes[at]! >= 0x80) return this.#longVarint()
+    this.offset = at + 1
+    this.#high = 0
+    return this.bytes[at]!
+  }
+
+  int64(): number | bigint {
+    const low = this.int32()
+    return signed(this.#high, low)
+  }
+
+  /** Reads an unsigned varint. */
   varint(): number | bigint {
-    let small = 0
-    for (let index = 0, factor = 1; index < SMALL_VARINT_BYTES; index++, factor *= 0x80) {
-      const byte = this.byte()
-      small += (byte & 0x7f) * factor
-      if (byte < 0x80) return small
-    }
-    let value = BigInt(small)
-    for (let index = SMALL_VARINT_BYTES; index < VARINT_BYTES_MAX; index++) {
-      const byte = this.byte()
-      value |= BigInt(byte & 0x7f) << BigInt(7 * index)
-      if (byte < 0x80) return BigInt.asUintN(64, value)
-    }
-    throw new Error('a varint is too long')
+    const low = this.int32()
+    return this.#high === 0 && low >= 0 ? low : joined(this.#high >>> 0, low)
   }
 
   zigzag(): number | bigint {
-    const value = this.varint()
-    if (typeof value === 'bigint') return narrowed((value >> 1n) ^ -(value & 1n))
-    return value % 2 === 0 ? value / 2 : -(value + 1) / 2
+    const low = this.int32()
+    const high = this.#high
+    const sign = 0 - (low & 1)
+    if (high === 0) return (low >>> 1) ^ sign
+    return joined((high >>> 1) ^ sign, ((low >>> 1) | (high << 31)) ^ sign)
   }
 
-  #skip(count: number): number {
-    if (!(count >= 0 && count <= this.leftBytes)) throw new Error('the data ends too early')
-    this.offset += count
-    return this.offset - count
+  #longVarint(): number {
+    const { bytes, end } = this
+    let low = 0
+    let high = 0
+    for (let at = this.offset, shift = 0; shift < VARINT_BITS_MAX; shift += 7) {
+      if (at >= end) throw endsEarly()
+      const byte = bytes[at++]!
+      const bits = byte & 0x7f
+      if (shift < 32) low |= bits << shift
+      if (shift >= 28) high |= shift === 28 ? bits >> 4 : bits << (shift - 32)
+      if (byte >= 0x80) continue
+      this.offset = at
+      this.#high = high
+      return low
+    }
+    throw new Error('a varint is too long')
   }
 }
 
@@ -152,10 +227,30 @@ export class ByteWriter {
     this.#bytes.set(bytes, at)
   }
 
-  /** `sizeBytes` is the length of the text in UTF-8. */
-  text(text: string, sizeBytes: number): void {
-    const at = this.#reserve(sizeBytes)
-    this.#bytes.write(text, at)
+  /** Writes UTF-8 without its size. */
+  text(text: string): void {
+    const { length } = text
+    const start = this.#reserve(length > UNMEASURED_MAX ? Buffer.byteLength(text) : 3 * length)
+    const bytes = this.#bytes
+    let at = 0
+    for (; length <= LOOP_WRITE_MAX && at < length; at++) {
+      const code = text.charCodeAt(at)
+      if (code >= 0x80) break
+      bytes[start + at] = code
+    }
+    this.length = start + (at === length ? length : bytes.write(text, start))
+  }
+
+  /** Leaves a byte for the size of what follows, and returns the argument for `endSized`. */
+  beginSized(): number {
+    return this.#reserve(1) + 1
+  }
+
+  /** Puts the size before what was written since `beginSized`. A factor of 2 gives its zigzag. */
+  endSized(start: number, factor: 1 | 2 = 1): void {
+    const size = factor * (this.length - start)
+    if (size < 0x80) this.#bytes[start - 1] = size
+    else this.#insertVarint(start, size)
   }
 
   float(value: number): void {
@@ -168,44 +263,76 @@ export class ByteWriter {
     this.#bytes.writeDoubleLE(value, at)
   }
 
+  int32BigEndian(value: number): void {
+    for (let shift = 24; shift >= 0; shift -= 8) this.byte(value >> shift)
+  }
+
   /** Writes the low bytes of an integer in little-endian order. */
   fixed(value: number | bigint, sizeBytes: 4 | 8): void {
-    const at = this.#reserve(8)
-    this.#bytes.writeBigUInt64LE(BigInt.asUintN(64, BigInt(value)), at)
-    this.length = at + sizeBytes
+    const at = this.#reserve(sizeBytes)
+    this.#bytes.writeInt32LE(lowWordOf(value), at)
+    if (sizeBytes === 8) this.#bytes.writeInt32LE(highWordOf(value), at + 4)
   }
 
   /** A negative value is written in two's complement. */
   varint(value: number | bigint): void {
-    if (typeof value === 'number' && value >= 0) {
-      let rest = value
-      for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) this.byte((rest % 0x80) | 0x80)
-      this.byte(rest)
-    } else {
-      let rest = BigInt.asUintN(64, BigInt(value))
-      for (; rest >= 0x80n; rest >>= 7n) this.byte(Number(rest & 0x7fn) | 0x80)
-      this.byte(Number(rest))
-    }
+    if (typeof value === 'number' && value >= 0 && value < 0x80) this.byte(value)
+    else this.#words(highWordOf(value), lowWordOf(value))
   }
 
   zigzag(value: number | bigint): void {
-    if (typeof value === 'number' && Math.abs(value) < SMALL_MAX) {
-      this.varint(value < 0 ? -2 * value - 1 : 2 * value)
-    } else this.varint((BigInt(value) << 1n) ^ (BigInt(value) >> 63n))
+    const low = lowWordOf(value)
+    const high = low === value ? low >> 31 : highWordOf(value)
+    const sign = high >> 31
+    this.#words(((high << 1) | (low >>> 31)) ^ sign, (low << 1) ^ sign)
   }
 
+  /** Returns a view of what was written. */
   finish(): Buffer {
     return this.#bytes.subarray(0, this.length)
   }
 
+  /** Returns a copy of what was written, and empties the writer. */
+  drain(): Buffer {
+    const copy = Buffer.allocUnsafe(this.length)
+    this.#bytes.copy(copy, 0, 0, this.length)
+    this.length = 0
+    return copy
+  }
+
+  /** Writes a varint of 64 bits. */
+  #words(highWord: number, lowWord: number): void {
+    let at = this.#reserve(10)
+    const bytes = this.#bytes
+    let low = lowWord
+    for (let high = highWord; high !== 0 || low >>> 7 !== 0; high >>>= 7) {
+      bytes[at++] = low | 0x80
+      low = (low >>> 7) | (high << 25)
+    }
+    bytes[at] = low
+    this.length = at + 1
+  }
+
+  /** Replaces the byte before `start` with a longer varint. */
+  #insertVarint(start: number, value: number): void {
+    const extraBytes = Math.floor((31 - Math.clz32(value)) / 7)
+    const end = this.#reserve(extraBytes)
+    const bytes = this.#bytes.copyWithin(start + extraBytes, start, end)
+    for (let at = 0; at <= extraBytes; at++) {
+      bytes[start - 1 + at] = (value >>> (7 * at)) | (at < extraBytes ? 0x80 : 0)
+    }
+  }
+
   #reserve(count: number): number {
     const at = this.length
-    this.length += count
-    if (this.length > this.#bytes.length) {
-      const larger = Buffer.allocUnsafe(2 * this.length)
-      this.#bytes.copy(larger, 0, 0, at)
-      this.#bytes = larger
-    }
+    this.length = at + count
+    if (this.length > this.#bytes.length) this.#grow(at)
     return at
+  }
+
+  #grow(usedBytes: number): void {
+    const larger = Buffer.allocUnsafe(2 * this.length)
+    this.#bytes.copy(larger, 0, 0, usedBytes)
+    this.#bytes = larger
   }
 }

@@ -4,7 +4,17 @@ import type { Codec } from '../client/topics/codec.ts'
 import type { Catalog } from './catalog.ts'
 import type { ProtobufOptions } from './codec-options.ts'
 import type { ParsedSchema } from './formats.ts'
-import { type Framed, HEADER_NAMES, type Header, type Part, unframe } from './framing.ts'
+import {
+  type Framed,
+  frameBytesOf,
+  HEADER_NAMES,
+  type Header,
+  type Part,
+  type SchemaKey,
+  schemaHeaderIn,
+  schemaKeyAt,
+  unframe,
+} from './framing.ts'
 import { fullNameIn, serialize, type WriterSchema } from './history.ts'
 import { hasRules, type SchemaBody } from './rest-types.ts'
 import { type Format, InvalidValueError, mismatch, shown } from './schema.ts'
@@ -23,11 +33,12 @@ export interface Member {
   typeOf(framed: Framed): string | undefined
 }
 
-function framedIn(bytes: Buffer, part: Part, headers: readonly Header[]): Framed {
-  const framed = unframe(bytes, part, headers)
-  if (framed === undefined) throw new Error('it has no schema ID')
-  return framed
+function withoutId(): never {
+  throw new Error('it has no schema ID')
 }
+
+const framedIn = (bytes: Buffer, part: Part, headers: readonly Header[]): Framed =>
+  unframe(bytes, part, headers) ?? withoutId()
 
 export async function codecOf(
   format: Format,
@@ -50,11 +61,19 @@ export async function codecOf(
   // Otherwise each record would fail, and be taken for undecodable.
   schema.checkUsable(values)
   const loaded = new Writers(catalog, subject, new Map(id === undefined ? [] : [[id, schema]]))
-  const decodeWithHeaders = (bytes: Buffer, headers: readonly Header[]): unknown => {
-    const { key, payload } = framedIn(bytes, part, headers)
-    const writer = loaded.get(key)
+  const read = (key: SchemaKey, bytes: Buffer, start: number): unknown => {
+    const writer = key === id ? schema : loaded.get(key)
     if (writer.format !== format) throw new Error(`schema ${key} is ${writer.format}`)
-    return schema.decode(payload, writer, values)
+    return schema.decode(bytes, writer, values, start)
+  }
+  const decode = (bytes: Buffer): unknown => {
+    const key = schemaKeyAt(bytes, 0, bytes.length) ?? withoutId()
+    return read(key, bytes, frameBytesOf(key))
+  }
+  const decodeWithHeaders = (bytes: Buffer, headers: readonly Header[]): unknown => {
+    if (schemaHeaderIn(part, headers) === undefined) return decode(bytes)
+    const { key, payload } = framedIn(bytes, part, headers)
+    return read(key, payload, 0)
   }
   const prepare = (bytes: Buffer, headers: readonly Header[]): void => {
     const key = unframe(bytes, part, headers)?.key
@@ -71,7 +90,7 @@ export async function codecOf(
           { code: 'missing' },
         )
       },
-      decode: (bytes) => decodeWithHeaders(bytes, []),
+      decode,
       decodeWithHeaders,
       framing: { id, header: HEADER_NAMES[part], prepare },
     },

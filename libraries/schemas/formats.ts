@@ -14,7 +14,9 @@ import { JsonSchema, withNumbers } from './json/load.ts'
 import { jsonTemplate } from './json/template.ts'
 import {
   expectJson,
+  isPlainJson,
   type JsonObject,
+  mayBeRounded,
   parseJson,
   parseNative,
   printJson,
@@ -93,8 +95,11 @@ export interface ParsedSchema {
   problemsReading(writer: ParsedSchema, roles: Roles): Incompatibility[]
   /** Writes what follows the schema ID in a record. Throws InvalidValueError. */
   encode(output: ByteWriter, value: unknown, options: ValueOptions): void
-  /** Reads what follows the ID of `writer` as a value of this schema, which has its format. */
-  decode(payload: Buffer, writer: ParsedSchema, options: ValueOptions): unknown
+  /**
+   * Reads what follows the ID of `writer` as a value of this schema, which has its format. The
+   * bytes before `start` are ignored.
+   */
+  decode(payload: Buffer, writer: ParsedSchema, options: ValueOptions, start?: number): unknown
 }
 
 /** Throws InvalidSchemaError. */
@@ -186,7 +191,8 @@ class Avro implements ParsedSchema {
     output.raw(sized.take(Number(sized.zigzag())))
   }
 
-  decode(payload: Buffer, writer: Avro, { style, isUnframed }: ValueOptions): unknown {
+  decode(given: Buffer, writer: Avro, { style, isUnframed }: ValueOptions, start = 0): unknown {
+    const payload = given.subarray(start)
     const { type } = writer.#schema
     return decodeAvro(
       type.kind === 'bytes' && !isUnframed ? withSize(payload) : payload,
@@ -254,17 +260,23 @@ class Json implements ParsedSchema {
   encode(output: ByteWriter, value: unknown, { style }: ValueOptions): void {
     const text = style === 'json' ? printJson(value) : printNative(value)
     if (text === undefined) throw new InvalidValueError('cannot be written as JSON')
-    if (style !== 'json') expectJson(value)
-    this.#schema.check(JSON.parse(text))
-    output.text(text, Buffer.byteLength(text))
+    const isPlain = isPlainJson(value)
+    if (!isPlain && style !== 'json') expectJson(value)
+    this.#schema.check(isPlain ? value : JSON.parse(text))
+    output.text(text)
   }
 
   /** A value for display is not validated, because it should be visible even if it is wrong. */
-  decode(payload: Buffer, _writer: Json, { style }: ValueOptions): unknown {
-    const text = UTF8.decode(payload)
+  decode(payload: Buffer, _writer: Json, { style }: ValueOptions, start = 0): unknown {
+    let text = payload.toString(undefined, start)
+    // The slower decoder rejects invalid UTF-8, and skips a byte order mark.
+    if (text.includes('\ufffd') || text.charCodeAt(0) === 0xfeff) {
+      text = UTF8.decode(payload.subarray(start))
+    }
     if (style !== 'native') return parseJson(text)
-    this.#schema.check(JSON.parse(text))
-    return parseNative(text, (document) => withNumbers(document, this.#schema))
+    const document: unknown = JSON.parse(text)
+    this.#schema.check(document)
+    return mayBeRounded(document, text) ? withNumbers(parseNative(text), this.#schema) : document
   }
 }
 
@@ -332,7 +344,13 @@ class Protobuf implements ParsedSchema {
     encodeProtobuf(output, this.#forms.get(messageNamed(file, message).fullName)!, value, style)
   }
 
-  decode(payload: Buffer, writer: Protobuf, { style, message, mapEntries }: ValueOptions): unknown {
+  decode(
+    given: Buffer,
+    writer: Protobuf,
+    { style, message, mapEntries }: ValueOptions,
+    start = 0,
+  ): unknown {
+    const payload = given.subarray(start)
     const { indexes, bytes } = splitIndexes(payload)
     const written = messageAt(writer.#schema.file, indexes, mapEntries)
     const { fullName } = written

@@ -37,13 +37,20 @@ export function schemaKeyAt(bytes: Buffer, start: number, length: number): Schem
   return isGuid ? guidText(bytes.subarray(start + 1)) : undefined
 }
 
-/** Returns undefined if the data names no schema. The last matching header takes precedence. */
+export const frameBytesOf = (key: SchemaKey): number =>
+  typeof key === 'number' ? ID_FRAME_BYTES : GUID_FRAME_BYTES
+
+/** Returns the header that names the schema. The last one takes precedence. */
+export const schemaHeaderIn = (part: Part, headers: readonly Header[]): Buffer | undefined =>
+  headers.findLast(({ key }) => key === HEADER_NAMES[part])?.value ?? undefined
+
+/** Returns undefined if the data names no schema. */
 export function unframe(bytes: Buffer, part: Part, headers: readonly Header[]): Framed | undefined {
-  const header = headers.findLast(({ key }) => key === HEADER_NAMES[part])?.value ?? undefined
+  const header = schemaHeaderIn(part, headers)
   const source = header ?? bytes
   const key = schemaKeyAt(source, 0, source.length)
   if (key === undefined) return undefined
-  const rest = source.subarray(typeof key === 'number' ? ID_FRAME_BYTES : GUID_FRAME_BYTES)
+  const rest = source.subarray(frameBytesOf(key))
   if (header === undefined) return { key, payload: rest, isInHeader: false }
   return {
     key,

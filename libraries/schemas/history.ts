@@ -6,7 +6,7 @@
  */
 import { ByteWriter } from './bytes.ts'
 import type { ParsedSchema, ValueOptions } from './formats.ts'
-import { idFrame } from './framing.ts'
+import { ID_MAGIC } from './framing.ts'
 import { Differences, InvalidValueError } from './schema.ts'
 
 /** A schema with which records are written. */
@@ -45,16 +45,25 @@ export function fullNameIn(
   return shortestFirst.sort((a, b) => a.length - b.length)[0]
 }
 
+/** The writer that `serialize` reuses, unless a large record has made it grow. */
+let idle: ByteWriter | undefined
+const REUSED_BYTES_MAX = 256 * 1024
+
 /** Returns a key or value in Confluent's wire format. Throws InvalidValueError. */
 export function serialize(
   { id, schema }: WriterSchema,
   value: unknown,
   options: ValueOptions,
 ): Buffer {
-  const output = new ByteWriter()
-  output.raw(idFrame(id))
+  // A getter or a `toJSON` of the value may encode another record, which must not share the writer.
+  const output = idle ?? new ByteWriter()
+  idle = undefined
+  output.byte(ID_MAGIC)
+  output.int32BigEndian(id)
   schema.encode(output, value, options)
-  return output.finish()
+  const bytes = output.drain()
+  if (bytes.length <= REUSED_BYTES_MAX) idle = output
+  return bytes
 }
 
 /** Writes a key with the oldest version that can hold it. Throws the newest version's error. */

@@ -1,5 +1,6 @@
 /** Parses and prints JSON without rounding its numbers. */
 import { LosslessNumber, parse } from 'lossless-json'
+import { mayHaveLongInteger } from '../client/topics/exact-json.ts'
 import { classOf, InvalidValueError, mismatch, NESTING_MAX } from './schema.ts'
 import { isDate } from './times.ts'
 import { type Notation, written } from './typed.ts'
@@ -90,13 +91,42 @@ export function parseJson(text: string, exact = exactNumber): unknown {
   return JSON.parse(indexed, (_, value) => (typeof value === 'number' ? numbers[value] : value))
 }
 
-/** Like JSON.parse, but an integer that a number would round becomes a bigint, for `revise`. */
-export function parseNative(text: string, revise = (document: unknown) => document): unknown {
-  if (!/\d{16}/.test(text)) return JSON.parse(text)
-  return revise(
-    parseJson(text, (token) => (/^-?\d{16,1000}$/.test(token) ? BigInt(token) : Number(token))),
-  )
+/**
+ * Whether a value is exactly what JSON.parse returns for its JSON, has no number beyond 2^53, and
+ * is within the limit on nesting.
+ */
+export function isPlainJson(value: unknown, depth = 0): boolean {
+  if (typeof value !== 'object' || value === null) return isPlainScalar(value)
+  if (depth === NESTING_MAX || typeof (value as JsonObject)['toJSON'] === 'function') return false
+  if (Array.isArray(value)) {
+    for (let at = 0; at < value.length; at++) {
+      // With an index, V8 would convert an array of doubles to one of boxed numbers.
+      const one: unknown = value.at(at)
+      if (!(typeof one === 'object' ? isPlainJson(one, depth + 1) : isPlainScalar(one)))
+        return false
+    }
+    return true
+  }
+  if (value.constructor !== Object) return false
+  for (const name in value) {
+    const one = (value as JsonObject)[name]
+    if (!(typeof one === 'object' ? isPlainJson(one, depth + 1) : isPlainScalar(one))) return false
+  }
+  return true
 }
+
+const isPlainScalar = (value: unknown): boolean =>
+  typeof value === 'number'
+    ? Math.abs(value) <= Number.MAX_SAFE_INTEGER
+    : typeof value === 'string' || typeof value === 'boolean' || value === null
+
+/** Whether `document`, which JSON.parse has returned for `text`, may have a rounded integer. */
+export const mayBeRounded = (document: unknown, text: string): boolean =>
+  mayHaveLongInteger(text) && !isPlainJson(document)
+
+/** Like JSON.parse, but an integer that a number would round becomes a bigint. */
+export const parseNative = (text: string): unknown =>
+  parseJson(text, (token) => (/^-?\d{16,1000}$/.test(token) ? BigInt(token) : Number(token)))
 
 /** Like JSON.stringify, but it also prints a bigint. */
 export function printNative(value: unknown): string | undefined {

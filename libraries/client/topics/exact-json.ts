@@ -160,7 +160,7 @@ function revised(plain: unknown, quoted: unknown, form: JsonForm): unknown {
 }
 
 /** A long integer covers one of every 16 characters, so only those are examined at first. */
-function mayHaveLongInteger(text: string): boolean {
+export function mayHaveLongInteger(text: string): boolean {
   const { length } = text
   for (let at = LONG_DIGITS - 1; at < length; at += LONG_DIGITS) {
     if (!isDigit(text.charCodeAt(at))) continue

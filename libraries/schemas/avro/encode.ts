@@ -161,9 +161,9 @@ class Encoder {
   }
 
   #text(value: unknown): void {
-    const sizeBytes = expectText(value)
-    this.#output.zigzag(sizeBytes)
-    this.#output.text(value as string, sizeBytes)
+    const start = this.#output.beginSized()
+    this.#output.text(expectText(value))
+    this.#output.endSized(start, 2)
   }
 
   #within(step: string | number, type: AvroType, value: unknown, depth: number): void {

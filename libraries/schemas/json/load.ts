@@ -1,11 +1,11 @@
 /** Parses a JSON Schema of draft 4 to 2020-12, and validates documents. It fetches nothing. */
-import { type Schema, type SchemaDraft, validate } from '@cfworker/json-schema'
 import { messageOf } from '../../../base/errors.ts'
 import { isObject, type JsonObject, parseJson, schemaJson } from '../json-text.ts'
 import { own } from '../properties.ts'
 import { type Import, InvalidSchemaError, InvalidValueError, shown } from '../schema.ts'
 import { portable } from './patterns.ts'
 import { type JsonNode, MAPS, References } from './references.ts'
+import { type Draft, type Step, Validator } from './validate.ts'
 
 export const TYPES = ['null', 'boolean', 'integer', 'number', 'string', 'array', 'object']
 /** The keywords whose value is a schema or a list of schemas, and those that have one per name. */
@@ -20,17 +20,16 @@ const BOUNDS = [
 ] as const
 const NUMBERS = /^(m(in|ax)(imum|Length|Items|Properties|Contains)|multipleOf)$/
 
-/** The name of a property, or the index of an item. */
-type Step = string | number
-
 const isNode = (json: unknown): json is JsonNode => typeof json === 'boolean' || isObject(json)
 
 export class JsonSchema {
   readonly root: JsonNode
   /** The schema with its exact numbers, for printing. */
   readonly exact: unknown
-  readonly draft: SchemaDraft
-  readonly #lookup: Record<string, Schema | boolean>
+  readonly draft: Draft
+  readonly #targets: ReadonlyMap<JsonObject, JsonNode>
+  readonly #validator: Validator
+  readonly #problemOf: (document: unknown) => string | undefined
   /** Why documents cannot be validated. */
   readonly #obstacle: string | undefined
 
@@ -43,9 +42,8 @@ export class JsonSchema {
       const documents = imports.map((one) => [one.name, documentOf(schemaJson(one.text))] as const)
       const references = new References(this.root, documents, childrenOf)
       const nodes = [...references.nodes.keys()]
-      this.#lookup = references.lookup as Record<string, Schema | boolean>
-      this.#obstacle =
-        (nodes as Schema[]).flatMap(adapt)[0] ?? this.#loopIn([...references.checked])
+      this.#targets = references.targets
+      this.#obstacle = nodes.flatMap(adapt)[0] ?? this.#loopIn([...references.checked])
     } catch (cause) {
       if (cause instanceof InvalidSchemaError) throw cause
       throw new InvalidSchemaError(`it cannot be read as a JSON Schema: ${messageOf(cause)}`)
@@ -53,12 +51,13 @@ export class JsonSchema {
     const version = String((this.root as JsonObject)['$schema'])
     // `adapt` has converted the bounds of draft 4, which is otherwise validated like draft 7.
     this.draft = /draft-0/.test(version) ? '7' : '2020-12'
+    this.#validator = new Validator(this.draft, this.#targets)
+    this.#problemOf = this.#validator.compile(this.root)
   }
 
   /** Returns what the `$ref` of a node points to, or undefined if it has none. */
   targetOf(node: JsonObject): JsonNode | undefined {
-    const uri = (node as Schema).__absolute_ref__
-    return uri === undefined ? undefined : this.#lookup[uri]
+    return this.#targets.get(node)
   }
 
   /** Returns the types that the schema declares for a place in a document. */
@@ -107,19 +106,15 @@ export class JsonSchema {
   /** Throws InvalidValueError. `document` must consist only of JSON values. */
   check(document: unknown): void {
     this.checkUsable()
-    const { errors } = validate(document, this.root as Schema, this.draft, this.#lookup)
-    // The errors go from the root to the cause, which is vague only for a forbidden property.
-    const cause = errors.findLast(({ keyword }) => keyword !== 'false') ?? errors[0]
-    if (cause === undefined) return
-    throw new InvalidValueError(
-      `does not match the schema at ${cause.instanceLocation}: ${cause.error}`,
-    )
+    const problem = this.#problemOf(document)
+    if (problem !== undefined)
+      throw new InvalidValueError(`does not match the schema at ${problem}`)
   }
 
   /** Returns undefined if that depends on a pattern that cannot be applied. */
   accepts(node: JsonObject, document: unknown): boolean | undefined {
     try {
-      return validate(document, node as Schema, this.draft, this.#lookup).valid
+      return this.#validator.compile(node)(document) === undefined
     } catch (error) {
       if (error instanceof SyntaxError) return undefined
       throw error
@@ -170,7 +165,7 @@ export function withNumbers(
  * is only an annotation, as in the compatibility check, so a compatible change never makes old
  * documents invalid.
  */
-function adapt(node: Schema): string[] {
+function adapt(node: Record<string, unknown>): string[] {
   const unsupported: string[] = []
   const translated = (pattern: string) => {
     const result = portable(pattern)
@@ -184,14 +179,14 @@ function adapt(node: Schema): string[] {
     if (node[exclusive] && node[bound] !== undefined) node[exclusive] = node[bound]
     else delete node[exclusive]
   }
-  if (!Object.values(node.dependentRequired ?? {}).every(Array.isArray)) {
+  if (!Object.values(node['dependentRequired'] ?? {}).every(Array.isArray)) {
     unsupported.push('a value of "dependentRequired" is not an array of names')
   }
-  if (typeof node.format === 'string') delete node.format
-  if (typeof node.pattern === 'string') node.pattern = translated(node.pattern)
-  if (isObject(node.patternProperties)) {
-    node.patternProperties = Object.fromEntries(
-      Object.entries(node.patternProperties).map(([pattern, one]) => [translated(pattern), one]),
+  if (typeof node['format'] === 'string') delete node['format']
+  if (typeof node['pattern'] === 'string') node['pattern'] = translated(node['pattern'])
+  if (isObject(node['patternProperties'])) {
+    node['patternProperties'] = Object.fromEntries(
+      Object.entries(node['patternProperties']).map(([pattern, one]) => [translated(pattern), one]),
     )
   }
   return unsupported

@@ -1,8 +1,4 @@
-/**
- * Resolves the references of a JSON Schema, and records their targets where the validator looks
- * for them. The validator's own resolver rejects an `$id` that occurs twice, which is what a
- * fragment that is inlined twice has.
- */
+/** Resolves the references of a JSON Schema. An `$id` may occur twice, as in an inlined fragment. */
 import { isObject, type JsonObject } from '../json-text.ts'
 import { own } from '../properties.ts'
 import { InvalidSchemaError, shown } from '../schema.ts'
@@ -28,7 +24,6 @@ const META_SCHEMA = /^https?:\/\/json-schema\.org\/(draft[-/][\w-]+\/)?schema$/
 export const MAPS =
   '$defs definitions dependencies dependentSchemas patternProperties properties'.split(' ')
 const DATA_KEYWORDS = ['const', 'default', 'enum', 'examples']
-const KEYWORDS = { $ref: '__absolute_ref__', $recursiveRef: '__absolute_recursive_ref__' }
 
 /** Returns the address of a reference, and its fragment as it is written. */
 function split(reference: string, base: string): [address: string, fragment: string] {
@@ -57,8 +52,8 @@ function targetIn({ root, anchors }: Resource, fragment: string): unknown {
 }
 
 export class References {
-  /** The target of each reference, under the key that the referring schema holds. */
-  readonly lookup: Record<string, JsonNode> = Object.create(null)
+  /** The target of each subschema that has a `$ref`. */
+  readonly targets = new Map<JsonObject, JsonNode>()
   /** Every subschema, with the resource that it belongs to. */
   readonly nodes = new Map<JsonObject, Resource>()
   /** The subschemas that keywords of JSON Schema lead to. Only these must be valid. */
@@ -80,21 +75,17 @@ export class References {
       bases.add(this.#addDocument(document, addresses).base)
     }
     const named = new Map(imports.map(([name, document]) => [split(name, BASE)[0], document]))
-    let count = 0
     // This also visits the nodes that only a reference shows to be schemas.
     for (const [node, resource] of this.nodes) {
-      for (const [keyword, property] of Object.entries(KEYWORDS)) {
-        if (typeof node[keyword] !== 'string') continue
-        const target = this.#resolve(node[keyword], resource, named)
-        if (target === undefined && keyword === '$ref' && this.checked.has(node)) {
-          const problem = `the $ref ${shown(node[keyword])} cannot be resolved`
-          throw new InvalidSchemaError(
-            `${problem}; another document needs a reference with that name`,
-          )
-        }
-        if (target === undefined) continue
-        this.lookup[`#${++count}`] = target
-        Object.defineProperty(node, property, { value: `#${count}` })
+      const reference = node['$ref']
+      if (typeof reference !== 'string') continue
+      const target = this.#resolve(reference, resource, named)
+      if (target !== undefined) this.targets.set(node, target)
+      else if (this.checked.has(node)) {
+        const problem = `the $ref ${shown(reference)} cannot be resolved`
+        throw new InvalidSchemaError(
+          `${problem}; another document needs a reference with that name`,
+        )
       }
     }
   }

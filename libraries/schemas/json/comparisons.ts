@@ -1,0 +1,67 @@
+/** How JSON Schema compares and measures the values of a document. */
+import type { JsonObject } from '../json-text.ts'
+
+export function areEqual(a: unknown, b: unknown): boolean {
+  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return a === b
+  if (Array.isArray(a) !== Array.isArray(b)) return false
+  const names = Object.keys(a)
+  return (
+    names.length === Object.keys(b).length &&
+    names.every(
+      (name) =>
+        Object.hasOwn(b, name) && areEqual((a as JsonObject)[name], (b as JsonObject)[name]),
+    )
+  )
+}
+
+/** Returns a text that only equal values share. */
+function keyOf(value: unknown): string {
+  if (typeof value === 'string') return JSON.stringify(value)
+  if (typeof value !== 'object' || value === null) return String(value)
+  if (Array.isArray(value)) return `[${value.map(keyOf)}]`
+  const names = Object.keys(value).sort()
+  return `{${names.map((name) => `${keyOf(name)}:${keyOf((value as JsonObject)[name])}`)}}`
+}
+
+/** Returns the index of the first item that occurs again, and the index of its second occurrence. */
+export function duplicateIn(items: readonly unknown[]): [number, number] | undefined {
+  if (items.length < 2) return undefined
+  const firstIndexes = new Map<string, number>()
+  let pair: [number, number] | undefined
+  for (const [at, item] of items.entries()) {
+    const first = firstIndexes.getOrInsert(keyOf(item), at)
+    if (first < at && (pair === undefined || first < pair[0])) pair = [first, at]
+  }
+  return pair
+}
+
+/** Compares the numbers as they are printed, so that 0.3 is a multiple of 0.1. */
+export function isMultipleOf(value: number, step: number): boolean {
+  if (!Number.isFinite(value) || !Number.isFinite(step) || step <= 0) return false
+  if (Number.isSafeInteger(value) && Number.isSafeInteger(step)) return value % step === 0
+  const decimals = [value, step].map((number) => {
+    const [digits, exponent] = Math.abs(number).toExponential().replace('.', '').split('e')
+    return { digits: BigInt(digits!), exponent: Number(exponent) - digits!.length }
+  })
+  const lowest = Math.min(...decimals.map(({ exponent }) => exponent))
+  const [whole, part] = decimals.map((one) => one.digits * 10n ** BigInt(one.exponent - lowest))
+  return whole! % part! === 0n
+}
+
+export function codePointsIn(text: string): number {
+  let count = 0
+  for (let at = 0; at < text.length; count++) at += text.codePointAt(at)! > 0xffff ? 2 : 1
+  return count
+}
+
+/** Returns one step of a JSON Pointer in a URI fragment (RFC 6901). */
+export function pointerTo(step: string | number): string {
+  const escaped = String(step).replaceAll('~', '~0').replaceAll('/', '~1')
+  return `/${Array.from(escaped, percentEncoded).join('')}`
+}
+
+function percentEncoded(character: string): string {
+  if (character.isWellFormed()) return character === '#' ? '%23' : encodeURI(character)
+  // encodeURI rejects a lone surrogate, whose bytes differ from those of U+CXXX only in the first.
+  return encodeURI(String.fromCharCode(character.charCodeAt(0) - 0x1000)).replace('%EC', '%ED')
+}

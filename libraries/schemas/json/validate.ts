@@ -1,0 +1,582 @@
+/**
+ * Validates documents against a JSON Schema. The keywords of a subschema are compiled into closures
+ * for each kind of value, when the first value of that kind reaches the subschema.
+ *
+ * If several keywords fail, the last one is reported, with the innermost cause that it has. The
+ * wording of the problems is that of `@cfworker/json-schema`, so that programs can rely on it.
+ */
+import type { JsonObject } from '../json-text.ts'
+import { areEqual, codePointsIn, duplicateIn, isMultipleOf, pointerTo } from './comparisons.ts'
+import type { JsonNode } from './references.ts'
+
+export type Draft = '7' | '2020-12'
+
+/** The name of a property, or the index of an item. */
+export type Step = string | number
+
+/** A problem with a value, or the step to the part of the value that has one. */
+type Failure = string | { readonly step: Step; readonly cause: Failure }
+
+/** The properties or items that a keyword has evaluated. Only `unevaluated*` needs this set. */
+type Evaluated = Set<Step> | undefined
+
+type Check<T = never> = (value: T, evaluated: Evaluated) => Failure | undefined
+
+type Named<T> = Readonly<Record<string, T>>
+
+/** A subschema below an unknown keyword has not been checked against these types. */
+type Keywords = Partial<
+  Record<`m${'in' | 'ax'}${'imum' | 'Length' | 'Items' | 'Properties' | 'Contains'}`, number> &
+    Record<'exclusiveMinimum' | 'exclusiveMaximum' | 'multipleOf', number> &
+    Record<'not' | 'if' | 'then' | 'else' | 'contains' | 'propertyNames', JsonNode> &
+    Record<`${'additional' | 'unevaluated'}${'Items' | 'Properties'}`, JsonNode> &
+    Record<'allOf' | 'anyOf' | 'oneOf' | 'prefixItems', readonly JsonNode[]> &
+    Record<'properties' | 'patternProperties' | 'dependentSchemas', Named<JsonNode>> &
+    Record<'$ref' | '$dynamicRef' | 'pattern', string> & {
+      type: string | readonly string[]
+      const: unknown
+      enum: readonly unknown[]
+      required: readonly string[]
+      items: JsonNode | readonly JsonNode[]
+      uniqueItems: boolean
+      dependentRequired: Named<readonly string[]>
+      dependencies: Named<JsonNode | readonly string[]>
+    }
+>
+
+/** The type of each kind of value. A number is an integer, a fraction, or too large for a double. */
+const TYPE_NAMES = ['null', 'boolean', 'number', 'number', 'number', 'string', 'array', 'object']
+const [NULL, BOOLEAN, INTEGER, FRACTION, INFINITE, STRING, ARRAY, OBJECT] = [0, 1, 2, 3, 4, 5, 6, 7]
+
+function kindOf(value: unknown): number {
+  if (typeof value === 'string') return STRING
+  if (typeof value === 'number') {
+    return Number.isInteger(value) ? INTEGER : Number.isFinite(value) ? FRACTION : INFINITE
+  }
+  if (typeof value === 'boolean') return BOOLEAN
+  return value === null ? NULL : Array.isArray(value) ? ARRAY : OBJECT
+}
+
+const FORBIDDEN = 'False boolean schema.'
+
+/** The schema `false` says less than the keyword that contains it, whose `problem` replaces it. */
+const within = (step: Step, cause: Failure, problem: string): Failure =>
+  cause === FORBIDDEN ? problem : { step, cause }
+
+const specific = (cause: Failure | undefined) => (cause === FORBIDDEN ? undefined : cause)
+
+const has = (value: object, name: string): boolean =>
+  Object.prototype.propertyIsEnumerable.call(value, name)
+
+/** A compiled subschema. */
+class Rule {
+  /** A bit for each kind of value that needs no check. */
+  #validKinds = 0
+  readonly #checks: (Check | undefined)[] = TYPE_NAMES.map(() => undefined)
+  readonly #compile: (kind: number) => Check | undefined
+
+  constructor(compile: (kind: number) => Check | undefined) {
+    this.#compile = compile
+  }
+
+  check(value: unknown, evaluated?: Evaluated): Failure | undefined {
+    const kind = kindOf(value)
+    if ((this.#validKinds & (1 << kind)) !== 0) return undefined
+    return (this.#checks[kind] ?? this.#prepare(kind))?.(value as never, evaluated)
+  }
+
+  /** Like `check`, but what a failing rule has evaluated does not count. */
+  attempt(value: unknown, evaluated: Evaluated): Failure | undefined {
+    if (evaluated === undefined) return this.check(value)
+    const own = new Set<Step>()
+    const failure = this.check(value, own)
+    if (failure === undefined) for (const step of own) evaluated.add(step)
+    return failure
+  }
+
+  #prepare(kind: number): Check | undefined {
+    this.#checks[kind] = this.#compile(kind)
+    if (this.#checks[kind] === undefined) this.#validKinds |= 1 << kind
+    return this.#checks[kind]
+  }
+}
+
+/** Returns a check that runs all of these, and reports the last failure. */
+function inTurn<T>(given: readonly (Check<T> | undefined | false)[]): Check<T> | undefined {
+  const checks = given.filter((one) => typeof one === 'function')
+  if (checks.length < 2) return checks[0]
+  return (value, evaluated) => {
+    let failure: Failure | undefined
+    for (const check of checks) failure = check(value, evaluated) ?? failure
+    return failure
+  }
+}
+
+/** Returns the check of a keyword, or undefined if the subschema lacks the keyword. */
+const keyword = <K, T>(value: K | undefined, checkOf: (value: K) => Check<T> | undefined) =>
+  value === undefined ? undefined : checkOf(value)
+
+export class Validator {
+  readonly #rules = new WeakMap<JsonObject, Rule>()
+  readonly #always = new Rule(() => undefined)
+  readonly #never = new Rule(() => () => FORBIDDEN)
+  readonly #isModern: boolean
+  readonly #targets: ReadonlyMap<JsonObject, JsonNode>
+
+  constructor(draft: Draft, targets: ReadonlyMap<JsonObject, JsonNode>) {
+    this.#isModern = draft === '2020-12'
+    this.#targets = targets
+  }
+
+  /** Returns a function that returns the location and the problem of an invalid document. */
+  compile(node: JsonNode): (document: unknown) => string | undefined {
+    const rule = this.#ruleOf(node)
+    return (document) => {
+      let failure = rule.check(document)
+      if (failure === undefined) return undefined
+      let location = '#'
+      for (; typeof failure === 'object'; failure = failure.cause)
+        location += pointerTo(failure.step)
+      return `${location}: ${failure}`
+    }
+  }
+
+  #ruleOf(node: JsonNode): Rule {
+    if (typeof node !== 'object') return node === false ? this.#never : this.#always
+    return this.#rules.getOrInsertComputed(
+      node,
+      () => new Rule((kind) => this.#checkOf(node, kind)),
+    )
+  }
+
+  #checkOf(node: JsonObject, kind: number): Check | undefined {
+    const keywords: Keywords = node
+    if (this.#isModern && keywords.$dynamicRef !== undefined) {
+      throw new Error(`Unresolved $dynamicRef "${keywords.$dynamicRef}".`)
+    }
+    const reference = keyword(keywords.$ref, (ref): Check => {
+      const target = this.#targets.get(node)
+      if (target === undefined) throw new Error(`Unresolved $ref "${ref}".`)
+      const rule = this.#ruleOf(target)
+      return (value, evaluated) => {
+        const failure = rule.check(value, evaluated)
+        return failure === FORBIDDEN ? 'A subschema had errors.' : failure
+      }
+    })
+    if (reference !== undefined && !this.#isModern) return reference
+    const check = inTurn<never>([
+      reference,
+      ...valueChecks(keywords, kind),
+      ...this.#inPlaceChecks(keywords),
+      kind === OBJECT && this.#objectCheck(keywords),
+      kind === ARRAY && this.#arrayCheck(keywords),
+      kind === STRING && stringCheck(keywords),
+      TYPE_NAMES[kind] === 'number' && numberCheck(keywords),
+    ])
+    const rest = kind === OBJECT ? keywords.unevaluatedProperties : keywords.unevaluatedItems
+    if (rest === undefined || kind < ARRAY || !this.#isModern) return check
+    return (value, evaluated) => check?.(value, evaluated ?? new Set())
+  }
+
+  #inPlaceChecks(keywords: Keywords): (Check | undefined)[] {
+    const combination = (
+      nodes: readonly JsonNode[] | undefined,
+      problemOf: (matches: number, all: number) => string | false,
+    ) =>
+      keyword(nodes, (list): Check => {
+        const rules = list.map((one) => this.#ruleOf(one))
+        return (value, evaluated) => {
+          let matches = 0
+          let cause: Failure | undefined
+          for (const rule of rules) {
+            const failure = rule.attempt(value, evaluated)
+            if (failure === undefined) matches++
+            else cause = specific(failure) ?? cause
+          }
+          const problem = problemOf(matches, rules.length)
+          return problem === false ? undefined : (cause ?? problem)
+        }
+      })
+    return [
+      keyword(keywords.not, (node) => {
+        const rule = this.#ruleOf(node)
+        return (value) => (rule.check(value) ? undefined : 'Instance matched "not" schema.')
+      }),
+      combination(
+        keywords.anyOf,
+        (matches) => matches === 0 && 'Instance does not match any subschemas.',
+      ),
+      combination(
+        keywords.allOf,
+        (matches, all) => matches < all && 'Instance does not match every subschema.',
+      ),
+      combination(
+        keywords.oneOf,
+        (matches) =>
+          matches !== 1 && `Instance does not match exactly one subschema (${matches} matches).`,
+      ),
+      keyword(keywords.if, (node) => {
+        const condition = this.#ruleOf(node)
+        const rules = {
+          met: this.#ruleOf(keywords.then ?? true),
+          unmet: this.#ruleOf(keywords.else ?? true),
+        }
+        return (value, evaluated) => {
+          const isMet = condition.attempt(value, evaluated) === undefined
+          const failure = (isMet ? rules.met : rules.unmet).attempt(value, evaluated)
+          if (failure !== FORBIDDEN) return failure
+          return `Instance does not match "${isMet ? 'then' : 'else'}" schema.`
+        }
+      }),
+    ]
+  }
+
+  #objectCheck(keywords: Keywords): Check<JsonObject> | undefined {
+    const { required = [], properties } = keywords
+    const asWhole = inTurn<JsonObject>([
+      keyword(keywords.minProperties, (min) => (value) => {
+        if (!(Object.keys(value).length < min)) return undefined
+        return `Instance does not have at least ${min} properties.`
+      }),
+      keyword(keywords.maxProperties, (max) => (value) => {
+        if (!(Object.keys(value).length > max)) return undefined
+        return `Instance has more than ${max} properties.`
+      }),
+      keyword(keywords.propertyNames, (node) => {
+        const rule = this.#ruleOf(node)
+        return (value) => {
+          let failure: Failure | undefined
+          for (const name in value) {
+            const cause = rule.check(name)
+            if (cause)
+              failure = within(name, cause, `Property name "${name}" does not match schema.`)
+          }
+          return failure
+        }
+      }),
+      this.#isModern && this.#dependents(keywords.dependentRequired, false),
+      this.#isModern && this.#dependents(keywords.dependentSchemas, true),
+      this.#dependents(keywords.dependencies, false),
+    ])
+    const declared = new Members(Object.keys(properties ?? {}), required, (name) =>
+      this.#ruleOf(properties![name]!),
+    )
+    const others = this.#otherProperties(keywords, declared)
+    if (declared.isEmpty) return inTurn([asWhole, others])
+    const hasPatterns = keywords.patternProperties !== undefined
+    return (value, evaluated) => {
+      const whole = asWhole?.(value, evaluated)
+      let requiredLeft = declared.requiredCount
+      let hasOthers = hasPatterns
+      // The first failing property in the order of the schema is reported.
+      let failed: Member | undefined
+      let cause: Failure | undefined
+      let expected = declared.first
+      for (const name in value) {
+        // biome-ignore lint/suspicious/noPrototypeBuiltins: V8 makes only this form free in a for-in.
+        if (!Object.prototype.hasOwnProperty.call(value, name)) continue
+        const member = expected?.name === name ? expected : declared.byName.get(name)
+        if (member?.rule === undefined) hasOthers = true
+        if (member === undefined) continue
+        expected = member.next
+        if (member.isRequired) requiredLeft--
+        if (failed !== undefined && failed.index < member.index) continue
+        const failure = member.rule?.check(value[name])
+        if (failure === undefined) continue
+        failed = member
+        cause = failure
+      }
+      if (evaluated !== undefined) declared.mark(value, failed, evaluated)
+      if (failed !== undefined) {
+        return within(failed.name, cause!, `Property "${failed.name}" does not match schema.`)
+      }
+      const failure = (hasOthers ? others?.(value, evaluated) : undefined) ?? whole
+      if (failure !== undefined || requiredLeft === 0) return failure
+      return declared.missingIn(value)
+    }
+  }
+
+  /** The keywords that apply if an object has a certain property. */
+  #dependents(all: Keywords['dependencies'], isEvaluating: boolean) {
+    const checks = Object.entries(all ?? {}).map(([name, needed]): Check<JsonObject> => {
+      if (Array.isArray(needed)) {
+        return (value) => {
+          const missing = has(value, name) ? needed.findLast((one) => !has(value, one)) : undefined
+          if (missing === undefined) return undefined
+          return `Instance has "${name}" but does not have "${missing}".`
+        }
+      }
+      const rule = this.#ruleOf(needed as JsonNode)
+      return (value, evaluated) => {
+        if (!has(value, name)) return undefined
+        const failure = rule.attempt(value, isEvaluating ? evaluated : undefined)
+        if (failure !== FORBIDDEN) return failure
+        return `Instance has "${name}" but does not match dependant schema.`
+      }
+    })
+    return inTurn(checks)
+  }
+
+  /** The keywords that apply to properties which `properties` need not name. */
+  #otherProperties(keywords: Keywords, declared: Members): Check<JsonObject> | undefined {
+    const { patternProperties = {}, additionalProperties, unevaluatedProperties } = keywords
+    const patterns = Object.keys(patternProperties).map((source) => ({
+      source,
+      pattern: new RegExp(source, 'u'),
+    }))
+    const each = (
+      node: JsonNode,
+      applies: ((name: string, evaluated: Evaluated) => boolean) | undefined,
+      problem: string,
+    ): Check<JsonObject> => {
+      const rule = this.#ruleOf(node)
+      return (value, evaluated) => {
+        let failure: Failure | undefined
+        for (const name in value) {
+          if (applies?.(name, evaluated) === false) continue
+          const cause = rule.check(value[name])
+          if (cause === undefined) evaluated?.add(name)
+          else failure = within(name, cause, `Property "${name}" ${problem} schema.`)
+        }
+        return failure
+      }
+    }
+    const matching = inTurn(
+      patterns.map(({ source, pattern }) =>
+        each(
+          patternProperties[source]!,
+          (name) => pattern.test(name),
+          `matches pattern "${source}" but does not match associated`,
+        ),
+      ),
+    )
+    const isAdditional = (name: string) =>
+      declared.byName.get(name)?.rule === undefined &&
+      !patterns.some(({ pattern }) => pattern.test(name))
+    const rest =
+      keyword(additionalProperties, (node) =>
+        each(
+          node,
+          declared.isEmpty && matching === undefined ? undefined : isAdditional,
+          'does not match additional properties',
+        ),
+      ) ??
+      keyword(this.#isModern ? unevaluatedProperties : undefined, (node) =>
+        each(node, (name, done) => !done!.has(name), 'does not match unevaluated properties'),
+      )
+    if (matching === undefined) return rest
+    return (value, evaluated) => matching(value, evaluated) ?? rest?.(value, evaluated)
+  }
+
+  #arrayCheck(keywords: Keywords): Check<unknown[]> | undefined {
+    const items = this.#itemsCheck(keywords)
+    const contains = keyword(keywords.contains, (node) => this.#containsCheck(node, keywords))
+    const rest = keyword(this.#isModern ? keywords.unevaluatedItems : undefined, (node) =>
+      itemsFrom(this.#ruleOf(node), 0, 'unevaluated items', true),
+    )
+    return inTurn<unknown[]>([
+      keyword(keywords.maxItems, (max) => (value) => {
+        return value.length > max
+          ? `Array has too many items (${value.length} > ${max}).`
+          : undefined
+      }),
+      keyword(keywords.minItems, (min) => (value) => {
+        return value.length < min
+          ? `Array has too few items (${value.length} < ${min}).`
+          : undefined
+      }),
+      rest === undefined
+        ? inTurn([items, contains])
+        : (value, evaluated) => {
+            const failure = items?.(value, evaluated)
+            const lack = contains?.(value, evaluated)
+            return (failure ? undefined : rest(value, evaluated)) ?? lack ?? failure
+          },
+      Boolean(keywords.uniqueItems) &&
+        ((value) => {
+          const pair = duplicateIn(value)
+          return pair && `Duplicate items at indexes ${pair[0]} and ${pair[1]}.`
+        }),
+    ])
+  }
+
+  /** `prefixItems` and `items` each stop at their first failure, and the next continues there. */
+  #itemsCheck({ prefixItems, items, additionalItems }: Keywords): Check<unknown[]> | undefined {
+    const listed = (nodes: JsonNode | readonly JsonNode[]) => ({
+      rules: Array.isArray(nodes) ? nodes.map((one) => this.#ruleOf(one)) : undefined,
+      rule: Array.isArray(nodes) ? undefined : this.#ruleOf(nodes as JsonNode),
+    })
+    const stages = [this.#isModern ? prefixItems : undefined, items]
+      .filter((one) => one !== undefined)
+      .map(listed)
+    if (stages.length === 0) return undefined
+    const rest =
+      this.#isModern || !Array.isArray(items)
+        ? undefined
+        : keyword(additionalItems, (node) =>
+            itemsFrom(this.#ruleOf(node), items.length, 'additional items', false),
+          )
+    return (value, evaluated) => {
+      let failure: Failure | undefined
+      let at = 0
+      for (const { rules, rule } of stages) {
+        for (const end = Math.min(value.length, rules?.length ?? value.length); at < end; at++) {
+          const cause = (rule ?? rules![at]!).check(value.at(at))
+          evaluated?.add(at)
+          if (cause === undefined) continue
+          failure = within(at, cause, 'Items did not match schema.')
+          break
+        }
+      }
+      return failure ?? rest?.(value, evaluated)
+    }
+  }
+
+  #containsCheck(node: JsonNode, keywords: Keywords): Check<unknown[]> {
+    const rule = this.#ruleOf(node)
+    const { minContains: min, maxContains: max } = this.#isModern ? keywords : ({} as Keywords)
+    return (value, evaluated) => {
+      if (min === undefined && value.length === 0) {
+        return 'Array is empty. It must contain at least one item matching the schema.'
+      }
+      if (value.length < min!) {
+        return `Array has less items (${value.length}) than minContains (${min}).`
+      }
+      let count = 0
+      for (const [at, item] of value.entries()) {
+        if (rule.check(item) !== undefined) continue
+        evaluated?.add(at)
+        count++
+      }
+      if (min === undefined && count === 0) return 'Array does not contain item matching schema.'
+      const found = `items matching schema.${count < min! ? ' Only' : ''} ${count} items were found.`
+      if (count < min!) return `Array must contain at least ${min} ${found}`
+      return count > max! ? `Array may contain at most ${max} ${found}` : undefined
+    }
+  }
+}
+
+/** A name in `properties` or in `required`. */
+interface Member {
+  readonly name: string
+  readonly index: number
+  readonly rule: Rule | undefined
+  readonly isRequired: boolean
+  /** Most documents have their properties in the order of the schema, which spares the lookup. */
+  next: Member | undefined
+}
+
+class Members {
+  readonly byName = new Map<string, Member>()
+  readonly first: Member | undefined
+  readonly isEmpty: boolean
+  readonly requiredCount: number
+  /** Each required name with its problem, the last one first. */
+  readonly #required: readonly { readonly name: string; readonly problem: string }[]
+
+  constructor(names: string[], required: readonly string[], ruleOf: (name: string) => Rule) {
+    const needed = new Set(required)
+    let last: Member | undefined
+    for (const [index, name] of [...new Set([...names, ...needed])].entries()) {
+      const rule = index < names.length ? ruleOf(name) : undefined
+      const member = { name, index, rule, isRequired: needed.has(name), next: undefined }
+      if (last !== undefined) last.next = member
+      this.byName.set(name, member)
+      last = member
+    }
+    this.first = this.byName.values().next().value
+    this.isEmpty = last === undefined
+    this.requiredCount = needed.size
+    this.#required = [...required]
+      .map((name) => ({ name, problem: `Instance does not have required property "${name}".` }))
+      .reverse()
+  }
+
+  missingIn(value: JsonObject): string | undefined {
+    return this.#required.find(({ name }) => !(name in value && has(value, name)))?.problem
+  }
+
+  /** Adds the properties that come before the one that has failed. */
+  mark(value: JsonObject, failed: Member | undefined, evaluated: Set<Step>): void {
+    for (const name of Object.keys(value)) {
+      const { rule, index } = this.byName.get(name) ?? {}
+      if (rule !== undefined && (failed === undefined || index! < failed.index)) evaluated.add(name)
+    }
+  }
+}
+
+function itemsFrom(rule: Rule, start: number, name: string, isRest: boolean): Check<unknown[]> {
+  return (value, evaluated) => {
+    let failure: Failure | undefined
+    for (let at = start; at < value.length; at++) {
+      if (isRest && evaluated!.has(at)) continue
+      const cause = rule.check(value[at])
+      evaluated?.add(at)
+      if (cause !== undefined) failure = within(at, cause, `Items did not match ${name} schema.`)
+    }
+    return failure
+  }
+}
+
+/** The keywords that apply to every kind of value, and have no subschema. */
+function valueChecks(keywords: Keywords, kind: number): (Check<unknown> | undefined)[] {
+  const among = (values: readonly unknown[], describe: () => string): Check<unknown> => {
+    let problem: string | undefined
+    const fail = () => {
+      problem ??= `Instance does not match ${describe()}.`
+      return problem
+    }
+    if (kind >= ARRAY)
+      return (value) => (values.some((one) => areEqual(value, one)) ? undefined : fail())
+    const allowed = new Set(values)
+    return (value) => (allowed.has(value) ? undefined : fail())
+  }
+  return [
+    keyword(keywords.type, (type) => {
+      const types = [type].flat()
+      const isInteger = kind === INTEGER || (kind === INFINITE && type === 'integer')
+      if (types.includes(TYPE_NAMES[kind]!) || (isInteger && types.includes('integer')))
+        return undefined
+      const problem = `Instance type "${TYPE_NAMES[kind]}" is invalid. Expected "${types.join('", "')}".`
+      return () => problem
+    }),
+    keyword(keywords.const, (one) => among([one], () => JSON.stringify(one))),
+    keyword(keywords.enum, (all) => among(all, () => `any of ${JSON.stringify(all)}`)),
+  ]
+}
+
+function numberCheck(keywords: Keywords): Check<number> | undefined {
+  const limit = (
+    bound: number | undefined,
+    relation: string,
+    isBroken: (value: number, bound: number) => boolean,
+  ) =>
+    keyword(bound, (one): Check<number> => {
+      return (value) => (isBroken(value, one) ? `${value} is ${relation} ${one}.` : undefined)
+    })
+  return inTurn([
+    limit(keywords.minimum, 'less than', (value, min) => value < min),
+    limit(keywords.maximum, 'greater than', (value, max) => value > max),
+    limit(keywords.exclusiveMinimum, 'less than or equal to', (value, min) => value <= min),
+    limit(keywords.exclusiveMaximum, 'greater than or equal to', (value, max) => value >= max),
+    limit(keywords.multipleOf, 'not a multiple of', (value, step) => !isMultipleOf(value, step)),
+  ])
+}
+
+/** A code point has one or two code units, so most lengths need not be counted. */
+function stringCheck(keywords: Keywords): Check<string> | undefined {
+  return inTurn<string>([
+    keyword(keywords.minLength, (min) => (value) => {
+      const length = value.length >= 2 * min ? min : codePointsIn(value)
+      return length < min ? `String is too short (${length} < ${min}).` : undefined
+    }),
+    keyword(keywords.maxLength, (max) => (value) => {
+      const length = value.length <= max ? max : codePointsIn(value)
+      return length > max ? `String is too long (${length} > ${max}).` : undefined
+    }),
+    keyword(keywords.pattern, (source) => {
+      const pattern = new RegExp(source, 'u')
+      return (value) => (pattern.test(value) ? undefined : 'String does not match pattern.')
+    }),
+  ])
+}
