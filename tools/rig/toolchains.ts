@@ -289,6 +289,12 @@ export function preparePlatformatic(): Promise<string> {
   return cached('platformatic', files, (target) => installPackages(files, target))
 }
 
+/** Returns a directory from which BullMQ can be required. */
+export function prepareBullmq(): Promise<string> {
+  const files = ['bullmq/package.json', 'bullmq/package-lock.json']
+  return cached('bullmq', files, (target) => installPackages(files, target))
+}
+
 /** Returns the directory of @confluentinc/kafka-javascript. */
 export function prepareConfluentJs(): Promise<string> {
   return prepareRdkafkaAddon('confluent-js', '@confluentinc/kafka-javascript')

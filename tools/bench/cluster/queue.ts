@@ -27,9 +27,9 @@ const SLOW_MS = 200
 const PROBE_MS = 20
 const PROBE_TIMEOUT_MS = 30_000
 
-type KeyOf = (at: number, random: SimRandom) => string | undefined
+export type KeyOf = (at: number, random: SimRandom) => string | undefined
 
-const DISTRIBUTIONS: readonly (readonly [string, KeyOf])[] = [
+export const DISTRIBUTIONS: readonly (readonly [string, KeyOf])[] = [
   ['no keys', () => undefined],
   ['one key', () => 'tenant'],
   // The share of the nth key is proportional to 1/n.

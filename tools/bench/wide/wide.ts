@@ -1,12 +1,14 @@
 /** Times each feature beside its peer, and lists the worst ratio first. */
 import { type BenchmarkContext, labeled, type Results } from '../harness/benchmark.ts'
 import { codecRows } from './codecs.ts'
+import { queueRows } from './queue.ts'
 import { type Rows, type Timing, timeRow } from './rows.ts'
 import { tableRows } from './tables.ts'
 
 /** Each group of rows has a file in this folder. */
 export const GROUPS: Readonly<Record<string, Rows>> = {
   codecs: codecRows,
+  queue: queueRows,
   tables: tableRows,
 }
 const ROUNDS = 9
