@@ -6,6 +6,7 @@
 import { appendFileSync, rmSync } from 'node:fs'
 import type { DuckDBConnection } from '@duckdb/node-api'
 import { UserError } from '../../base/errors.ts'
+import { TextBytes } from '../../base/text-bytes.ts'
 import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
 import { ALL_TIME, type TimeRange } from '../client/time-range.ts'
@@ -13,7 +14,7 @@ import { ColumnTypes } from './column-types.ts'
 import { fieldColumns, fromJson } from './field-columns.ts'
 import type { RecordDecoder } from './record-decoder.ts'
 import { identifier, literal } from './sql-types.ts'
-import { CELLS, FIELDS, SEPARATOR, StagedLines, textIn } from './staged-lines.ts'
+import { CELLS, FIELDS, SEPARATOR, stageLine, textIn } from './staged-lines.ts'
 
 /**
  * DuckDB processes 2,048 rows at a time whatever their size, but only from one file, so this bounds
@@ -54,7 +55,7 @@ export class TopicTable {
   #warnings: string[] = []
   readonly #allowsInvalid: boolean
   readonly #prefix: string
-  readonly #staged = new StagedLines()
+  readonly #staged = new TextBytes()
   #files: StagedFile[] = []
   #fileCount = 0
   #lineLengthMax = 0
@@ -81,7 +82,7 @@ export class TopicTable {
     for (const record of records) {
       const row = this.decoder.decode(record)
       const start = staged.sizeBytes
-      staged.add(record, row instanceof Promise ? await row : row)
+      stageLine(staged, record, row instanceof Promise ? await row : row)
       const length = staged.sizeBytes - start
       this.#lineLengthMax = Math.max(this.#lineLengthMax, length)
       const similar = this.#lines[Math.clz32(length)]!

@@ -6,6 +6,9 @@ import type { AbortedTransaction } from '../../libraries/client/aborted-batches.
 import type { Part } from '../../libraries/schemas/framing.ts'
 import type { Decoder, TopicRecord } from '../api/records.ts'
 
+/** The node's event loop handles each result in one piece. It is also the size of a slice. */
+export const RESULT_BYTES_MAX = 1024 * 1024
+
 /** Where schemas come from. */
 export interface SchemaSources {
   readonly directory: string | null
@@ -87,8 +90,10 @@ export interface Match {
   readonly timestampMs: number
   /** The exact size of the JSON, or else the approximate size in memory. */
   readonly sizeBytes: number
-  /** Set if the form is `full` or `line`, unless it is so large that it must be read in slices. */
+  /** Set if the form is `full`, unless it is so large that it must be read in slices. */
   readonly json?: string
+  /** Likewise, if the form is `line`. */
+  readonly line?: Buffer | undefined
   /** Set if the form is `list`. */
   readonly shown?: TopicRecord
   /** Set if the form is `raw`. */
@@ -102,9 +107,17 @@ export interface Scanned {
   readonly scannedBytes: number
 }
 
+/** See `packed-matches.ts`. */
+export interface PackedMatches {
+  readonly numbers: Float64Array
+  readonly lines: Buffer
+}
+
 export interface JobResult extends Scanned {
   /** In the order of the scan. */
   readonly matches: readonly Match[]
+  /** Takes the place of `matches` in the forms `line` and `line-size`. */
+  readonly packed?: PackedMatches | undefined
   /** The boundary between the scanned offsets and the rest. A job may stop before its end. */
   readonly reachedOffset: number
   /** The timestamp of the last scanned record, or undefined if there was none. */

@@ -9,18 +9,16 @@ import {
 } from '../../base/wire/batch/batch-layout.ts'
 import { decodeBatch, type LogRecord } from '../../base/wire/batch/records.ts'
 import { AbortedBatches } from '../../libraries/client/aborted-batches.ts'
-import { jsonOf } from '../../libraries/client/record-json.ts'
 import type { Decoder, Excerpt, TopicRecord } from '../api/records.ts'
 import { Content, LISTED_CHARACTERS_MAX } from './content.ts'
 import { type Candidate, type Predicate, predicateOf } from './filter.ts'
 import { FilterError, parseFilter } from './filter-syntax.ts'
-import type { Job, JobReply, JobResult, Match } from './jobs.ts'
+import { type Job, type JobReply, type JobResult, type Match, RESULT_BYTES_MAX } from './jobs.ts'
+import { MatchPacker } from './packed-matches.ts'
 import type { Schemas } from './schemas.ts'
 
 /** A job stops after this long, so that other requests get a turn and cancelling is quick. */
 const SLICE_MS = 100
-/** The node's event loop handles each result in one piece. It is also the size of a slice. */
-const RESULT_BYTES_MAX = 1024 * 1024
 const RAW_BYTES_MAX = 16 * 1024 * 1024
 const BATCH_BYTES_MAX = 128 * 1024 * 1024
 const LISTED_HEADERS_MAX = 100
@@ -67,13 +65,10 @@ function batchesOf({ fetched, fromOffset, toOffset, isBackward }: Job): Buffer[]
   return isBackward ? batches.reverse() : batches
 }
 
-function* recordsOf(job: Job): Generator<LogRecord> {
-  for (const batch of batchesOf(job)) {
-    const records = decodeBatch(batch, 0, batch.length, BATCH_BYTES_MAX)
-    for (const record of job.isBackward ? records.reverse() : records) {
-      if (record.offset >= job.fromOffset && record.offset < job.toOffset) yield record
-    }
-  }
+function recordsOf({ fromOffset, toOffset, isBackward }: Job, batch: Buffer): LogRecord[] {
+  const all = decodeBatch(batch, 0, batch.length, BATCH_BYTES_MAX)
+  const records = all.filter(({ offset }) => offset >= fromOffset && offset < toOffset)
+  return isBackward ? records.reverse() : records
 }
 
 function contentReader(job: Job, schemas: Schemas, part: 'key' | 'value', decoder: Decoder) {
@@ -89,9 +84,9 @@ function contentReader(job: Job, schemas: Schemas, part: 'key' | 'value', decode
 }
 
 async function slice(job: Job, { key, fromBytes }: NonNullable<Job['slice']>, schemas: Schemas) {
-  const { matches, ...rest } = await scan(job, schemas)
-  const json = matches[0]?.json
-  if (json !== undefined) sliced = { key, json: Buffer.from(json) }
+  const { matches, packed, ...rest } = await scan(job, schemas)
+  const json = packed?.lines ?? Buffer.from(matches[0]?.json ?? '')
+  if (json.length > 0) sliced = { key, json }
   if (sliced?.key !== key) return { ...rest, matches: [] }
   const totalBytes = sliced.json.length
   const bytes = sliced.json.subarray(fromBytes, fromBytes + RESULT_BYTES_MAX)
@@ -102,43 +97,60 @@ async function slice(job: Job, { key, fromBytes }: NonNullable<Job['slice']>, sc
 async function scan(job: Job, schemas: Schemas, judge?: Predicate): Promise<JobResult> {
   const readKey = contentReader(job, schemas, 'key', job.keyDecoder)
   const readValue = contentReader(job, schemas, 'value', job.valueDecoder)
+  const packer = packerOf(job)
   const matches: Match[] = []
   const unexaminedOffsets: number[] = []
   let unexaminedReason: string | undefined
   let reachedOffset = job.isBackward ? job.fromOffset : job.toOffset
   let reachedTimestampMs: number | undefined
-  let [scannedRecords, scannedBytes, resultBytes] = [0, 0, 0]
+  let [scannedRecords, scannedBytes, matchCount, resultBytes] = [0, 0, 0, 0]
   let stopAtMs: number | undefined
-  for (const record of recordsOf(job)) {
+  scanning: for (const batch of batchesOf(job)) {
+    const records = recordsOf(job, batch)
     // The slice starts after the first batch is decoded, so that a huge batch still makes progress.
     stopAtMs ??= performance.now() + SLICE_MS
-    let key = readKey(record)
-    if (key instanceof Promise) key = await key
-    let value = readValue(record)
-    if (value instanceof Promise) value = await value
-    const candidate = { partition: job.partition, record, key, value }
-    reachedTimestampMs = record.timestampMs
-    const verdict = judge?.(candidate) ?? { kind: 'match' }
-    if (verdict.kind === 'match') {
-      matches.push({
-        ...matchOf(candidate, job, verdict.excerpt),
-        scannedBefore: { scannedRecords, scannedBytes },
-      })
-      resultBytes += matches.at(-1)!.sizeBytes
-    } else if (verdict.kind === 'unknown') {
-      unexaminedOffsets.push(record.offset)
-      unexaminedReason ??= verdict.reason
-    }
-    scannedRecords++
-    scannedBytes += sizeOf(record)
-    const isFull = matches.length >= job.matchesMax || resultBytes > RESULT_BYTES_MAX
-    if (isFull || performance.now() > stopAtMs) {
-      reachedOffset = job.isBackward ? record.offset : record.offset + 1
-      break
+    for (let at = 0; at < records.length; at++) {
+      const record = records[at]!
+      // A line has the original bytes, so only a filter needs the contents.
+      const isRead = packer === undefined || judge !== undefined
+      let key = isRead ? readKey(record) : null
+      if (key instanceof Promise) key = await key
+      let value = isRead ? readValue(record) : null
+      if (value instanceof Promise) value = await value
+      const candidate = { partition: job.partition, record, key, value }
+      reachedTimestampMs = record.timestampMs
+      const verdict = judge?.(candidate) ?? { kind: 'match' }
+      if (verdict.kind === 'match') {
+        if (packer === undefined) {
+          const scannedBefore = { scannedRecords, scannedBytes }
+          matches.push({ ...matchOf(candidate, job, verdict.excerpt), scannedBefore })
+        }
+        resultBytes +=
+          packer?.add(record, scannedRecords, scannedBytes) ?? matches.at(-1)!.sizeBytes
+        matchCount++
+      } else if (verdict.kind === 'unknown') {
+        unexaminedOffsets.push(record.offset)
+        unexaminedReason ??= verdict.reason
+      }
+      scannedRecords++
+      scannedBytes += sizeOf(record)
+      const isFull = matchCount >= job.matchesMax || resultBytes > RESULT_BYTES_MAX
+      // Writing lines takes no longer than decoding their batch.
+      const mayBeLate = isRead || at === records.length - 1
+      if (isFull || (mayBeLate && performance.now() > stopAtMs)) {
+        reachedOffset = job.isBackward ? record.offset : record.offset + 1
+        break scanning
+      }
     }
   }
   const counts = { scannedRecords, scannedBytes, unexaminedOffsets, unexaminedReason }
-  return { matches, reachedOffset, reachedTimestampMs, ...counts }
+  return { matches, packed: packer?.take(), reachedOffset, reachedTimestampMs, ...counts }
+}
+
+function packerOf(job: Job): MatchPacker | undefined {
+  if (job.form === 'line-size') return new MatchPacker(job, 0)
+  if (job.form !== 'line') return undefined
+  return new MatchPacker(job, job.slice ? Number.POSITIVE_INFINITY : RESULT_BYTES_MAX)
 }
 
 function sizeOf({ key, value, headers }: LogRecord): number {
@@ -153,7 +165,7 @@ function matchOf(
   excerptOf?: () => Excerpt,
 ): Omit<Match, 'scannedBefore'> {
   const { partition, record } = candidate
-  const { form, topic, payloadBytesMax = Number.POSITIVE_INFINITY } = job
+  const { form, payloadBytesMax = Number.POSITIVE_INFINITY } = job
   const position = { partition, offset: record.offset, timestampMs: record.timestampMs }
   if (form === 'raw') {
     const sizeBytes = sizeOf(record)
@@ -164,12 +176,9 @@ function matchOf(
     const shown = { ...shownOf(candidate, -1), excerpt: excerptOf?.() }
     return { ...position, sizeBytes: JSON.stringify(shown).length, shown }
   }
-  const json =
-    form === 'full'
-      ? JSON.stringify(shownOf(candidate, payloadBytesMax))
-      : `${JSON.stringify(jsonOf({ topic, partition, ...record }, false))}\n`
+  const json = JSON.stringify(shownOf(candidate, payloadBytesMax))
   const sizeBytes = Buffer.byteLength(json)
-  const isIncluded = form !== 'line-size' && (sizeBytes <= RESULT_BYTES_MAX || job.slice)
+  const isIncluded = sizeBytes <= RESULT_BYTES_MAX || job.slice
   return { ...position, sizeBytes, ...(isIncluded && { json }) }
 }
 

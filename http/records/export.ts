@@ -44,15 +44,16 @@ export function exportHandler(reader: RecordReader): Handler<'exportRecords'> {
       })
       const scan = new Scan(context, { ...UNLIMITED, matchesMax, ranges })
       const written = await scan.run(async (matches) => {
-        let lines = ''
+        let lines: Buffer[] = []
         for (const match of matches) {
-          lines += match.json ?? ''
-          if (match.json !== undefined) continue
-          await download.write(lines)
-          lines = ''
-          for await (const piece of jsonPieces(context, match)) await download.write(piece)
+          if (match.line !== undefined) lines.push(match.line)
+          else {
+            await download.write(Buffer.concat(lines))
+            lines = []
+            for await (const piece of jsonPieces(context, match)) await download.write(piece)
+          }
         }
-        if (lines !== '') await download.write(lines)
+        if (lines.length > 0) await download.write(Buffer.concat(lines))
       })
       expectComplete(written)
     })

@@ -6,6 +6,7 @@ import { lookUpOffsets } from '../cluster/admin-requests.ts'
 import type { UserCluster } from '../cluster/user-cluster.ts'
 import type { Work } from '../decoder/decoder-pool.ts'
 import type { Fetched, JobResult, Match, Scanned, View } from '../decoder/jobs.ts'
+import { matchesOf } from '../decoder/packed-matches.ts'
 import { HttpError, kafkaError } from '../server/errors.ts'
 import { fetchBatches } from './fetching.ts'
 
@@ -14,7 +15,6 @@ const FETCH_BYTES_MAX = 512 * 1024
 const FETCH_BYTES_MIN = 32 * 1024
 /** A backward step that would need more than this starts again with fewer offsets. */
 const WINDOW_BYTES_MAX = 4 * FETCH_BYTES_MAX
-const MATCHES_MAX = 1000
 const GROWTH = 4
 
 export interface OffsetRange {
@@ -53,6 +53,7 @@ export class PartitionScan {
   #toOffset: number
   /** Steps start small, because a page needs only a few records from each partition. */
   #matchesMax: number
+  readonly #stepMatchesMax: number
   #fetchBytes = FETCH_BYTES_MIN
   /** The number of offsets in the next backward step. */
   #span: number
@@ -64,12 +65,18 @@ export class PartitionScan {
   #scannedLast: Scanned = { scannedRecords: 0, scannedBytes: 0 }
   #firstUnexamined: UnexaminedRecord | undefined
 
-  constructor(context: ScanContext, range: OffsetRange, expectedMatches: number) {
+  constructor(
+    context: ScanContext,
+    range: OffsetRange,
+    expectedMatches: number,
+    stepMatchesMax: number,
+  ) {
     this.#context = context
     this.whole = range
     this.#fromOffset = range.fromOffset
     this.#toOffset = range.toOffset
-    this.#matchesMax = Math.min(expectedMatches, MATCHES_MAX)
+    this.#stepMatchesMax = stepMatchesMax
+    this.#matchesMax = Math.min(expectedMatches, stepMatchesMax)
     this.#span = this.#matchesMax
   }
 
@@ -135,7 +142,8 @@ export class PartitionScan {
     if (window === undefined) return undefined
     const { partition } = this.whole
     const job = { ...view, ...window, partition, isBackward, matchesMax: this.#matchesMax }
-    const result = await decode(job)
+    const reply = await decode(job)
+    const result = { ...reply, matches: matchesOf(reply, partition) }
     if (isBackward) this.#toOffset = result.reachedOffset
     else this.#fromOffset = result.reachedOffset
     this.matches.push(...result.matches)
@@ -150,7 +158,7 @@ export class PartitionScan {
       this.#pendingUnexamined = [...unexaminedOffsets]
     }
     this.reachedTimestampMs = result.reachedTimestampMs ?? this.reachedTimestampMs
-    this.#matchesMax = Math.min(2 * this.#matchesMax, MATCHES_MAX)
+    this.#matchesMax = Math.min(2 * this.#matchesMax, this.#stepMatchesMax)
     this.#fetchBytes = Math.min(GROWTH * this.#fetchBytes, FETCH_BYTES_MAX)
     return result
   }

@@ -6,11 +6,16 @@
  * `rest`. Continuing from `rest` therefore neither repeats nor misses a record.
  */
 import type { ScanEnd, ScanProgress } from '../api/records.ts'
-import type { Match } from '../decoder/jobs.ts'
+import { type Match, RESULT_BYTES_MAX } from '../decoder/jobs.ts'
 import { type OffsetRange, PartitionScan, type ScanContext } from './partition-scan.ts'
 
 /** Above this, matches are delivered without waiting for the other partitions. */
 const BUFFERED_BYTES_MAX = 16 * 1024 * 1024
+/**
+ * The matches of one step. Each step fetches and decodes a whole batch, so an export takes more if
+ * a full result of every partition can be buffered.
+ */
+const STEP_MATCHES_MAX = { usual: 1000, lines: 10_000 }
 /** The first step of each partition is small, so several of those run concurrently. */
 const FIRST_STEPS_MAX = 8
 
@@ -47,7 +52,10 @@ export class Scan {
     const expected = Math.min(plan.matchesMax, Math.max(4, share))
     this.#context = context
     this.#plan = plan
-    this.#partitions = ranges.map((range) => new PartitionScan(context, range, expected))
+    const hasRoom = ranges.length * RESULT_BYTES_MAX < BUFFERED_BYTES_MAX
+    const most =
+      STEP_MATCHES_MAX[hasRoom && context.view.form.startsWith('line') ? 'lines' : 'usual']
+    this.#partitions = ranges.map((range) => new PartitionScan(context, range, expected, most))
     this.#startedMs = context.cluster.clock.monotonicMs()
   }
 

@@ -2,14 +2,13 @@
 
 import { type Command, Option } from 'commander'
 import { UserError } from '../../../base/errors.ts'
+import { trackAllocation } from '../../../base/real/young.ts'
 import { lookUpRange } from '../../../libraries/client/admin/offset-lookup.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
-import { recordBatches } from '../../../libraries/client/consume/record-batches.ts'
+import { mappedBatches } from '../../../libraries/client/consume/record-batches.ts'
 import { type GroupPlan, Subscription } from '../../../libraries/client/consume/subscription.ts'
-import type { ConsumedRecord } from '../../../libraries/client/fetcher.ts'
 import { ClassicMembership } from '../../../libraries/client/group/classic-membership.ts'
-import { jsonOf } from '../../../libraries/client/record-json.ts'
 import type { MapEntries } from '../../../libraries/schemas/schema.ts'
 import { stableEnds } from '../../client/open-transactions.ts'
 import { mapEntriesOption, type RegistryOptions, registryOption } from '../../client/registry.ts'
@@ -29,9 +28,10 @@ import {
   type TimeRange,
   untilOption,
 } from '../../client/time-range.ts'
-import { type Format, printStatus, writeData, yamlOf } from '../../output.ts'
+import { type Format, printStatus, writeData } from '../../output.ts'
+import { type PrintOptions, RecordPrinter } from '../../records/record-printer.ts'
 
-interface ConsumeOptions extends SharedOptions, RegistryOptions, TimeOptions {
+interface ConsumeOptions extends SharedOptions, RegistryOptions, TimeOptions, PrintOptions {
   readonly schema?: boolean
   readonly mapEntries?: MapEntries
   readonly group?: string
@@ -40,12 +40,8 @@ interface ConsumeOptions extends SharedOptions, RegistryOptions, TimeOptions {
   readonly exit?: boolean
   readonly partition?: string
   readonly offset?: string
-  readonly keys?: boolean
   readonly rack?: string
-  readonly raw?: boolean
   readonly skipGaps?: boolean
-  readonly base64?: boolean
-  readonly nullMarker?: string
   readonly isolationLevel: string
 }
 
@@ -53,8 +49,6 @@ const COMMIT_EVERY_MS = 100
 /** How long a rebalance or Ctrl-C waits for standard output to accept the records being written. */
 const DRAIN_MS = 30_000
 const ROUTINE_EVENTS = ['client.assigned', 'client.revoked']
-const TAB = Buffer.from('\t')
-const NEWLINE = Buffer.from('\n')
 
 export function addConsumeCommand(program: Command): void {
   withSharedOptions(
@@ -126,13 +120,20 @@ async function consume(cluster: Cluster, topic: string, options: ConsumeOptions,
   process.once('SIGTERM', interrupt)
   let count = 0
   const limits = { limit: () => countMax - count, isBounded: options.exit === true }
-  for await (const batch of recordBatches(subscription, limits)) {
-    const records = batch.filter((record) => isWithin(range, record))
-    const shown = (await decode?.(records)) ?? records
-    const data = Buffer.concat(shown.flatMap((record) => partsOf(record, options, format)))
+  const printer = new RecordPrinter(options, format)
+  const batches = mappedBatches(subscription, limits, (reader) => {
+    if (!isWithin(range, reader)) return undefined
+    count++
+    // A record that is printed immediately is garbage before the next collection.
+    return decode ? reader.record() : printer.add(reader.record())
+  })
+  for await (const batch of batches) {
+    const decoded = await decode?.(batch.filter((record) => record !== undefined))
+    for (const record of decoded ?? []) printer.add(record)
+    const data = printer.take()
     // Offsets are committed only for records that were written.
     if (data.length > 0 && !(await writeData(data))) break
-    count += records.length
+    trackAllocation(data.length)
   }
 }
 
@@ -194,22 +195,4 @@ async function placeAt(cluster: Cluster, topic: string, partition: number, text:
   if (offset >= start && offset <= end) return { offset }
   const message = `--offset must be from ${start} to ${end} in this partition, not ${offset}`
   throw new UserError(message, EXIT.notFound)
-}
-
-/** Returns the bytes to print for a record. Keys and values never pass through a text decoder. */
-function partsOf(record: ConsumedRecord, options: ConsumeOptions, format: Format): Buffer[] {
-  const isBase64 = options.base64 === true
-  if (format !== 'text' && format !== 'wide') {
-    const json = jsonOf(record, isBase64)
-    const text = format === 'yaml' ? yamlOf([json]) : JSON.stringify(json)
-    return [Buffer.from(text), NEWLINE]
-  }
-  const shown = (bytes: Buffer | null): Buffer => {
-    if (bytes === null) return Buffer.from(options.nullMarker ?? '')
-    return isBase64 ? Buffer.from(bytes.toString('base64')) : bytes
-  }
-  if (options.raw === true) return [shown(record.value)]
-  const place = format === 'wide' ? [Buffer.from(`${record.partition}:${record.offset}\t`)] : []
-  const key = format === 'wide' || options.keys === true ? [shown(record.key), TAB] : []
-  return [...place, ...key, shown(record.value), NEWLINE]
 }

@@ -1,5 +1,5 @@
 /** Takes the records of a subscription with `for await`. */
-import type { ConsumedRecord } from '../fetched-batches.ts'
+import type { BatchReader, ConsumedRecord } from '../fetched-batches.ts'
 import type { Claim } from './claim.ts'
 import type { Subscription } from './subscription.ts'
 
@@ -18,10 +18,19 @@ interface BatchesOptions {
  * them. They count as finished when the caller asks for more. It ends, and closes the subscription,
  * when the limit is 0, when `isBounded` and all claims are at their end, or when the caller stops.
  */
-export async function* recordBatches(
+export function recordBatches(
+  subscription: Subscription,
+  options: BatchesOptions,
+): AsyncGenerator<ConsumedRecord[], void> {
+  return mappedBatches(subscription, options, (reader) => reader.record())
+}
+
+/** Like `recordBatches`, but yields what `map` returns for each record, and keeps no record. */
+export async function* mappedBatches<T>(
   subscription: Subscription,
   { limit, isBounded, onTurn }: BatchesOptions,
-): AsyncGenerator<ConsumedRecord[], void> {
+  map: (reader: BatchReader) => T,
+): AsyncGenerator<T[], void> {
   let wake = () => {}
   subscription.onChange = () => wake()
   try {
@@ -29,7 +38,7 @@ export async function* recordBatches(
     for (let turn = 0; !subscription.isClosing && limit() > 0; turn++) {
       onTurn?.()
       const { claims } = subscription
-      const taken = subscription.isOwner() ? takeFromOne(claims, turn, limit()) : undefined
+      const taken = subscription.isOwner() ? takeFromOne(claims, turn, limit(), map) : undefined
       if (taken !== undefined) {
         const { claim, ticket, records } = taken
         let isFinished = false
@@ -57,15 +66,20 @@ export async function* recordBatches(
   }
 }
 
-function takeFromOne(claims: readonly Claim[], turn: number, limit: number) {
+function takeFromOne<T>(
+  claims: readonly Claim[],
+  turn: number,
+  limit: number,
+  map: (reader: BatchReader) => T,
+) {
   for (let at = 0; at < claims.length; at++) {
     const claim = claims[(turn + at) % claims.length]!
     let reader = claim.canRead ? claim.next() : undefined
     if (reader === undefined) continue
     const ticket = claim.ticket(reader.offset)
-    const records: ConsumedRecord[] = []
+    const records: T[] = []
     for (let sizeBytes = 0; reader !== undefined;) {
-      records.push(reader.record())
+      records.push(map(reader))
       sizeBytes += reader.sizeBytes
       reader = records.length < limit && sizeBytes < BATCH_BYTES_MAX ? claim.next() : undefined
     }
