@@ -97,6 +97,13 @@ export class Content {
     return this.#text
   }
 
+  /** The bytes, if `searchText` is just their reading as UTF-8. */
+  get plainBytes(): Buffer | undefined {
+    return this.#decoder !== 'hex' && this.failure === undefined && this.#structured === null
+      ? this.#bytes
+      : undefined
+  }
+
   /** Whether the bytes are displayed in hex. */
   get isBinary(): boolean {
     return this.#decode() === null && (!isUtf8(this.#bytes) || this.#bytes.includes(0))

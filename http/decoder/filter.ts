@@ -170,11 +170,14 @@ function matchAt(field: string, locate: () => Span): Verdict {
 function containsText(text: string): Predicate {
   const search = new TextSearch(text)
   return (candidate) => {
-    for (const field of ['value', 'key'] as const) {
-      const span = candidate[field] && search.inContent(candidate[field])
-      if (span) return matchAt(field, () => span)
-    }
-    let reason = whyUnsure(candidate.value, 'value', text) ?? whyUnsure(candidate.key, 'key', text)
+    // A content that is ruled out is treated like a null.
+    const value = candidate.value && !search.rulesOut(candidate.value) ? candidate.value : null
+    const inValue = value && search.inContent(value)
+    if (inValue) return matchAt('value', () => inValue)
+    const key = candidate.key && !search.rulesOut(candidate.key) ? candidate.key : null
+    const inKey = key && search.inContent(key)
+    if (inKey) return matchAt('key', () => inKey)
+    let reason = whyUnsure(value, 'value', text) ?? whyUnsure(key, 'key', text)
     for (const { key, value } of candidate.record.headers) {
       const content = value && new Content(value, 'auto')
       const span = (content && search.inContent(content)) ?? search.inText(key)

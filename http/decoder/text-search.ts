@@ -4,6 +4,7 @@
  */
 import { escapeOf, jsonTokens, splitInvisible } from '../api/display.ts'
 import { type Content, unescaped } from './content.ts'
+import { TextProbe } from './text-probe.ts'
 
 /** The place of a match. */
 export interface Span {
@@ -35,12 +36,19 @@ export class TextSearch {
   /** The parts that the stored text must contain for its displayed form to match. */
   readonly #words: readonly string[]
   readonly #isHex: boolean
+  readonly #probe: TextProbe
 
   constructor(wanted: string) {
     this.#wanted = folded(wanted)
     this.#laidOut = /["{[]/.test(wanted) ? onOneLine(this.#wanted).trim() : this.#wanted
     this.#words = this.#wanted.split(DISPLAY_ONLY)
     this.#isHex = /^[0-9a-f]+$/.test(this.#wanted)
+    this.#probe = new TextProbe(this.#words)
+  }
+
+  /** A quick test that `inContent` would find nothing, and that no text is hidden from it. */
+  rulesOut({ plainBytes }: Content): boolean {
+    return plainBytes !== undefined && this.#probe.rulesOut(plainBytes)
   }
 
   inText(text: string, wanted = this.#wanted): Span | undefined {
