@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 import { parseSchema } from '../../libraries/schemas/formats.ts'
 import { type CsvOptions, csvLinesOf } from './csv-lines.ts'
-import { withFields } from './record-fields.ts'
+import { fieldReader } from './record-fields.ts'
 
 async function read(file: string | Buffer, options: Partial<CsvOptions> = {}, size = 1000) {
   const bytes = Buffer.from(file)
@@ -12,7 +12,8 @@ async function read(file: string | Buffer, options: Partial<CsvOptions> = {}, si
   const lines: Buffer[] = []
   let problem = ''
   try {
-    for await (const more of csvLinesOf(chunks, { notify() {}, ...options })) lines.push(...more)
+    for await (const more of csvLinesOf(chunks, { notify() {}, ...options }))
+      lines.push(...more.lines)
   } catch (error) {
     problem = `line ${lines.length + 1}: ${(error as Error).message}`
   }
@@ -179,7 +180,7 @@ describe('cli/records/csv-lines', () => {
       await more.promise
     })()
     const lines = csvLinesOf(input, { notify: () => {} })
-    assert.match(`${(await lines.next()).value}`, /"a":"1"/)
+    assert.match(`${(await lines.next()).value.lines}`, /"a":"1"/)
     more.resolve()
     await lines.return(undefined)
   })
@@ -251,7 +252,7 @@ describe('cli/records/csv-lines', () => {
 
   it('takes timestamps only in forms that have one meaning', () => {
     const timeOf = (at: unknown) =>
-      withFields({ value: Buffer.from(JSON.stringify({ at })) }, { timestampField: 'at' })
+      fieldReader({ timestampField: 'at' })({ value: Buffer.from(JSON.stringify({ at })) })
         .timestampMs
     const ms = Date.UTC(2026, 1, 3, 4)
     const forms = ['2026-02-03 4:00', '2026-02-03 05:00:00.000001+01', '2026-02-03T04:00:00Z']

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type CsvError, parse } from 'csv-parse'
 import { UserError } from '../../base/errors.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
-import { decoded, type LineOptions } from './input-lines.ts'
+import { decoded, type LineOptions, type Lines } from './input-lines.ts'
 import { jsonOfText } from './record-fields.ts'
 
 export interface CsvOptions extends LineOptions {
@@ -20,6 +20,7 @@ const DELIMITERS = [',', ';', '\t', '|']
 const HINT = /^"?sep=(.)"?$/
 const FIRST_LINE = /^((?:[^"\r\n]|"[^"]*")*)[\r\n]/
 const LINE_END = /\r\n?|\n/g
+const HAS_LINE_END = /[\r\n]/
 /** The name of the column in which pandas and R number the rows. They leave it unnamed. */
 const ROW_NUMBERS = 'column1'
 const ABOVE_HEADER = 'remove any title or comments above the header'
@@ -42,7 +43,7 @@ const STRAY_QUOTE = 'a cell has a stray quote; put the cell in quotes, and doubl
 export async function* csvLinesOf(
   input: AsyncIterable<Buffer> | Iterable<Buffer>,
   options: CsvOptions,
-): AsyncGenerator<Buffer[]> {
+): AsyncGenerator<Lines> {
   const chunks = decoded(input, { ...options, charset: options.charset ?? 'utf-8' })
   const converter = new RowConverter(options)
   try {
@@ -71,7 +72,7 @@ export async function* csvLinesOf(
 class RowConverter {
   readonly #options: CsvOptions
   #names: readonly string[] | undefined
-  #isNumbered: boolean | undefined
+  #jsonOf: ((cells: readonly string[]) => Buffer) | undefined
   readonly #lines: Buffer[] = []
   #heldBytes = 0
   #hasSent = false
@@ -81,13 +82,12 @@ class RowConverter {
   }
 
   add(cells: readonly string[]): void {
-    const [text, names] = [cells.join(','), this.#names]
-    const isEmpty = cells.every((cell) => cell.trim() === '') || (!names && HINT.test(text))
+    const names = this.#names
+    const isEmpty = cells.every(isBlank) || (!names && HINT.test(cells.join(',')))
     let line: Buffer = BLANK
     if (!isEmpty && names !== undefined) {
-      this.#isNumbered ??=
-        names[0] === '' && !names.includes(ROW_NUMBERS) && /^\d+$/.test(cells[0]!)
-      line = jsonOf(names, this.#isNumbered, cells, this.#options)
+      this.#jsonOf ??= jsonWriter(names, cells, this.#options)
+      line = this.#jsonOf(cells)
     } else if (!isEmpty) {
       this.#names = namesOf(cells)
       this.#options.notify(
@@ -96,7 +96,9 @@ class RowConverter {
     }
     this.#lines.push(line)
     this.#heldBytes += line.length
-    for (const _ of text.match(LINE_END) ?? []) this.#lines.push(BLANK)
+    for (const cell of cells) {
+      if (HAS_LINE_END.test(cell)) for (const _ of cell.match(LINE_END)!) this.#lines.push(BLANK)
+    }
   }
 
   /** Whether the rows are held back, because the header may still prove to be a title. */
@@ -104,9 +106,9 @@ class RowConverter {
     return !this.#hasSent && this.#lines.length < TRIAL_LINES && this.#heldBytes < ROW_BYTES_MAX
   }
 
-  take(): Buffer[] {
+  take(): Lines {
     this.#hasSent ||= this.#heldBytes > 0
-    return this.#lines.splice(0)
+    return { lines: this.#lines.splice(0) }
   }
 
   /** Drops the rows that are held back, but keeps their lines. */
@@ -139,8 +141,9 @@ async function* rowsOf(
     trim: delimiter !== '\t' && withoutQuoted(header).includes(`${delimiter} `),
     relax_column_count: true,
     max_record_size: ROW_BYTES_MAX,
-    on_record: (cells) => void rows.push(cells),
   })
+  // The option `on_record` takes longer to describe each row than the parser takes to read it.
+  parser.push = (cells: string[] | null) => cells === null || rows.push(cells) > 0
   // The callbacks below receive the errors too.
   parser.on('error', () => {})
   let problem: string | undefined
@@ -178,6 +181,8 @@ async function readHeader(chunks: AsyncIterator<Buffer>) {
   throw new UserError(`the header has an open quote, or more than ${HEADER_BYTES_MAX} bytes`)
 }
 
+const isBlank = (cell: string): boolean => cell.trim() === ''
+
 const withoutQuoted = (line: string): string => line.replace(/"[^"]*"/g, '""')
 
 function delimiterIn(header: string): string {
@@ -199,12 +204,33 @@ function namesOf(cells: readonly string[]): string[] {
   return names
 }
 
-function jsonOf(
-  names: readonly string[],
-  isNumbered: boolean,
-  cells: readonly string[],
-  options: CsvOptions,
-): Buffer {
+/** Returns a function that converts a row. The first row shows whether the rows are numbered. */
+function jsonWriter(names: readonly string[], first: readonly string[], options: CsvOptions) {
+  const isNumbered = names[0] === '' && !names.includes(ROW_NUMBERS) && /^\d+$/.test(first[0]!)
+  const fields = options.type?.kind === 'record' ? options.type.fields : undefined
+  const columns = (isNumbered ? names.with(0, ROW_NUMBERS) : names).map((name) =>
+    name === '' ? undefined : { label: `${JSON.stringify(name)}:`, type: fields?.get(name) },
+  )
+  const firstColumn = isNumbered && fields?.has(ROW_NUMBERS) === false ? 1 : 0
+  return (cells: readonly string[]): Buffer => {
+    checkRow(names, cells, options)
+    let properties = ''
+    for (let at = firstColumn; at < cells.length; at++) {
+      const [cell, column] = [cells[at]!, columns[at]]
+      if (column === undefined) {
+        if (isBlank(cell)) continue
+        const advice = `name the column, ${ABOVE_HEADER}, or quote cells that contain the delimiter`
+        throw new UserError(`column ${at + 1} has a value, but no name in the header; ${advice}`)
+      }
+      const text = cell.includes('\r') ? cell.replace(LINE_END, '\n') : cell
+      const json = text === options.nullMarker ? 'null' : jsonOfText(text, column.type)
+      if (json !== undefined) properties += `${properties && ','}${column.label}${json}`
+    }
+    return Buffer.from(`{${properties}}`)
+  }
+}
+
+function checkRow(names: readonly string[], cells: readonly string[], options: CsvOptions): void {
   if (cells.length < names.length) {
     const problem = `the row has only ${cells.length} of the header's ${names.length} columns`
     throw new UserError(`${problem}; complete it, or ${ABOVE_HEADER}`)
@@ -215,19 +241,4 @@ function jsonOf(
   if (names.length > 1 && names.every((name, at) => cells[at]!.trim() === name)) {
     throw new UserError('the row repeats the header; remove it, or send each file separately')
   }
-  const fields = options.type?.kind === 'record' ? options.type.fields : undefined
-  const properties = cells.flatMap((cell, at) => {
-    const isRowNumber = isNumbered && at === 0
-    if (isRowNumber && fields?.has(ROW_NUMBERS) === false) return []
-    const name = isRowNumber ? ROW_NUMBERS : names[at]
-    if (!name && cell.trim() === '') return []
-    if (!name) {
-      const advice = `name the column, ${ABOVE_HEADER}, or quote cells that contain the delimiter`
-      throw new UserError(`column ${at + 1} has a value, but no name in the header; ${advice}`)
-    }
-    const text = cell.replace(LINE_END, '\n')
-    const json = text === options.nullMarker ? 'null' : jsonOfText(text, fields?.get(name))
-    return json === undefined ? [] : [`${JSON.stringify(name)}:${json}`]
-  })
-  return Buffer.from(`{${properties.join(',')}}`)
 }

@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict'
+import { isUtf8 } from 'node:buffer'
+import * as fc from 'fast-check'
 import { linesOf } from './input-lines.ts'
 
 async function read(chunks: readonly Buffer[], charset?: string): Promise<Buffer[]> {
   const all: Buffer[] = []
-  for await (const lines of linesOf(chunks, { charset, notify: () => {} })) all.push(...lines)
+  for await (const { lines } of linesOf(chunks, { charset, notify: () => {} })) all.push(...lines)
   return all
 }
 
@@ -36,6 +38,19 @@ describe('cli/records/input-lines', () => {
     assert.deepEqual(await read([hex('efbbbf610d0a')], 'binary'), [hex('efbbbf610d')])
   })
 
+  it('marks the lines of a chunk as text exactly if none deserves a warning', () => {
+    const piece = fc.constantFrom('61', '0a', '0a', '0d0a', 'c3a9', '0d', '00', 'c3')
+    return fc.assert(
+      fc.property(fc.array(piece, { maxLength: 5 }), async (pieces) => {
+        const chunk = hex(`${pieces.join('')}0a`)
+        for await (const { lines, isText } of linesOf([chunk], { notify: () => {} })) {
+          const isPlain = (line: Buffer) => isUtf8(line) && !line.includes(0) && !line.includes(13)
+          assert.equal(isText, lines.every(isPlain))
+        }
+      }),
+    )
+  })
+
   it('yields the lines before one that is not in the named encoding', async () => {
     for (const [bytes, charset] of [
       [hex('610aff0a'), 'utf-8'],
@@ -43,7 +58,7 @@ describe('cli/records/input-lines', () => {
       [hex('fffe61000a0000d80a00')],
     ] as const) {
       const lines = linesOf([bytes], { charset, notify: () => {} })
-      assert.deepEqual((await lines.next()).value, [hex('61')])
+      assert.deepEqual((await lines.next()).value.lines, [hex('61')])
       await assert.rejects(lines.next(), /not valid utf-.*--charset/)
     }
   })

@@ -3,6 +3,7 @@
  * (BOM) and the line ends. The lines are decoded only if a BOM or the user names an encoding.
  */
 
+import { isUtf8 } from 'node:buffer'
 import { UserError } from '../../base/errors.ts'
 import { encodingOfBom } from '../../base/text.ts'
 
@@ -10,6 +11,12 @@ export interface LineOptions {
   /** A charset to convert to UTF-8, or BINARY to split at LF and change nothing. */
   readonly charset?: string | undefined
   readonly notify: (message: string) => void
+}
+
+export interface Lines {
+  readonly lines: readonly Buffer[]
+  /** True if all lines are known to be UTF-8 without NUL and CR, so that none needs a check. */
+  readonly isText?: boolean
 }
 
 const BINARY = 'binary'
@@ -32,27 +39,37 @@ export function checkCharset(charset: string): void {
 }
 
 /** Yields the lines that each chunk completes. Throws UserError, which concerns the next line. */
-export async function* linesOf(input: Chunks, options: LineOptions): AsyncGenerator<Buffer[]> {
+export async function* linesOf(input: Chunks, options: LineOptions): AsyncGenerator<Lines> {
   const isBinary = options.charset === BINARY
   let parts: Buffer[] = []
   let partBytes = 0
   for await (const chunk of isBinary ? input : decoded(input, options)) {
-    const lines: Buffer[] = []
-    let start = 0
-    for (let end = chunk.indexOf(LF); end >= 0; end = chunk.indexOf(LF, start)) {
-      const last = chunk.subarray(start, end)
-      const line = parts.length === 0 ? last : Buffer.concat([...parts, last])
-      lines.push(!isBinary && line.at(-1) === CR ? line.subarray(0, -1) : line)
+    const end = chunk.lastIndexOf(LF) + 1
+    if (end > 0) {
+      yield split(Buffer.concat([...parts, chunk.subarray(0, end)]), isBinary)
       parts = []
       partBytes = 0
-      start = end + 1
     }
-    if (start < chunk.length) parts.push(chunk.subarray(start))
-    partBytes += chunk.length - start
-    if (lines.length > 0) yield lines
+    if (end < chunk.length) parts.push(chunk.subarray(end))
+    partBytes += chunk.length - end
     if (partBytes > RECORD_BYTES_MAX) throw new UserError(`longer than ${RECORD_BYTES_MAX} bytes`)
   }
-  if (partBytes > 0) yield [Buffer.concat(parts)]
+  if (partBytes > 0) yield { lines: [Buffer.concat(parts)] }
+}
+
+/** `bytes` ends with LF. */
+function split(bytes: Buffer, keepsCr: boolean): Lines {
+  const lines: Buffer[] = []
+  const { buffer, byteOffset, length } = bytes
+  for (let start = 0; start < length;) {
+    const lf = bytes.indexOf(LF, start)
+    const end = !keepsCr && lf > start && bytes[lf - 1] === CR ? lf - 1 : lf
+    lines.push(Buffer.from(buffer, byteOffset + start, end - start))
+    start = lf + 1
+  }
+  let cr = bytes.indexOf(CR)
+  while (cr >= 0 && !keepsCr && bytes[cr + 1] === LF) cr = bytes.indexOf(CR, cr + 1)
+  return { lines, isText: cr < 0 && !bytes.includes(0) && isUtf8(bytes) }
 }
 
 /**

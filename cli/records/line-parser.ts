@@ -29,7 +29,7 @@ export class LineParser {
   readonly #separator: Buffer | undefined
   readonly #nullMarker: Buffer | undefined
   readonly #headers: readonly { key: string; value: Buffer }[]
-  readonly #place: { readonly partition?: number }
+  readonly #partition: number | undefined
   readonly #warned = new Set<string>()
   /** Undefined until the first line shows the format. */
   #isJson: boolean | undefined
@@ -43,7 +43,7 @@ export class LineParser {
     this.#nullMarker = nullMarker === undefined ? undefined : Buffer.from(nullMarker)
     this.#key = key === undefined ? null : this.#field(Buffer.from(key), 'key')
     this.#headers = (options.header ?? []).map(headerOf)
-    this.#place = partition === undefined ? {} : { partition: int32(partition, '--partition') }
+    this.#partition = partition === undefined ? undefined : int32(partition, '--partition')
     const isForText = keySeparator !== undefined || nullMarker !== undefined || base64 === true
     if (isForText && input === 'json') {
       const names = '--key-separator, --null-marker or --base64'
@@ -61,13 +61,14 @@ export class LineParser {
 
   /** Returns a record with this value, and everything else from the options. */
   ofValue(value: Buffer | null, key = this.#key): ProducerRecord {
-    return { key, value, headers: this.#headers, ...this.#place }
+    return { key, value, headers: this.#headers, partition: this.#partition }
   }
 
   /** Throws UserError. */
   ofText(line: Buffer): ProducerRecord {
     const separator = this.#separator
-    const at = separator === undefined ? -1 : line.indexOf(separator)
+    // Searching for a number is faster than for a buffer of one byte.
+    const at = separator ? line.indexOf(separator.length === 1 ? separator[0]! : separator) : -1
     if (at < 0) {
       if (separator !== undefined && this.#key === null) {
         const advice = 'pass --key for such lines, or write the --null-marker as their key'
@@ -79,12 +80,15 @@ export class LineParser {
     return this.ofValue(value, this.#field(line.subarray(0, at), 'key'))
   }
 
-  /** Returns undefined for a blank line where JSON or a key is expected. Throws UserError. */
-  ofLine(line: Buffer, number: number): ProducerRecord | undefined {
+  /**
+   * Returns undefined for a blank line where JSON or a key is expected. `isText` comes from `Lines`.
+   * Throws UserError.
+   */
+  ofLine(line: Buffer, number: number, isText = false): ProducerRecord | undefined {
     const { input, schema, keyField, timestampField } = this.#options
     if (input === 'csv') return line.length === 0 ? undefined : this.ofValue(line)
     const needsJson = this.#isJson || schema || (keyField ?? timestampField) !== undefined
-    if (needsJson && line.every((byte) => byte <= 0x20) && !this.#nullMarker?.equals(line)) {
+    if (needsJson && isBlank(line) && !this.#nullMarker?.equals(line)) {
       return undefined
     }
     if (line.length === 0 && this.#separator !== undefined && this.#key === null) return undefined
@@ -95,26 +99,28 @@ export class LineParser {
       }
     }
     if (this.#isJson) return this.#ofJson(line)
-    const where = `line ${number}`
     if (this.#options.repartition === true) throw new UserError('--repartition needs JSON input')
-    if (this.#options.charset === undefined && (!isUtf8(line) || line.includes(0))) {
-      this.#warn(where, 'is not UTF-8 text and is sent unchanged; use --charset to convert text')
-    }
-    if (this.#options.charset === undefined && line.includes(CR)) {
-      this.#warn(where, 'contains a carriage return, which is kept; only LF and CRLF end a line')
-    }
+    if (!isText && this.#options.charset === undefined) this.#checkText(line, number)
     return this.ofText(line)
   }
 
+  #checkText(line: Buffer, number: number): void {
+    if (!isUtf8(line) || line.includes(0)) {
+      this.#warn(number, 'is not UTF-8 text and is sent unchanged; use --charset to convert text')
+    }
+    if (line.includes(CR)) {
+      this.#warn(number, 'contains a carriage return, which is kept; only LF and CRLF end a line')
+    }
+  }
+
   #ofJson(line: Buffer): ProducerRecord {
-    const { partition, key, headers = [], ...rest } = recordOfJson(line)
-    const isPlaced = partition !== undefined && this.#options.repartition !== true
+    const { key, value, headers = [], partition, timestampMs } = recordOfJson(line)
     return {
-      ...rest,
       key: this.#key ?? key ?? null,
-      headers: [...headers, ...this.#headers],
-      ...(isPlaced && { partition }),
-      ...this.#place,
+      value,
+      headers: headers.length === 0 ? this.#headers : [...headers, ...this.#headers],
+      partition: this.#partition ?? (this.#options.repartition === true ? undefined : partition),
+      timestampMs,
     }
   }
 
@@ -124,11 +130,16 @@ export class LineParser {
   }
 
   /** Reports only the first line with each problem. */
-  #warn(where: string, problem: string): void {
+  #warn(number: number, problem: string): void {
     if (this.#warned.has(problem)) return
     this.#warned.add(problem)
-    this.#notify(`warning: ${where} ${problem}`)
+    this.#notify(`warning: line ${number} ${problem}`)
   }
+}
+
+function isBlank(line: Buffer): boolean {
+  for (let at = 0; at < line.length; at++) if (line[at]! > 0x20) return false
+  return true
 }
 
 /** A shell passes '\t' as two characters, and nobody means those. */

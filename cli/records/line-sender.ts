@@ -1,17 +1,27 @@
-/** Sends the records of `produce`, and keeps count so that a failure can say how far it got. */
+/**
+ * Sends the records of `produce`, and keeps count so that a failure can say how far it got. Lines
+ * are queued while one group of them is in flight, so a slow pipe gets low latency and a fast one
+ * gets large batches.
+ *
+ * Invariant: no line is sent before all earlier groups have been acknowledged.
+ */
+import type { Clock } from '../../base/clock.ts'
 import { UserError } from '../../base/errors.ts'
 import { MESSAGE_TOO_LARGE } from '../../base/wire/errors.ts'
 import { ClientError, KafkaError } from '../../libraries/client/errors.ts'
 import { type Producer, type ProducerRecord, sizeOf } from '../../libraries/client/producer.ts'
 import { exitCodeOf } from '../client/session.ts'
 
-export interface Line {
-  readonly number: number
-  readonly record: ProducerRecord
-}
-
 /** A compressed record of this size may be rejected even though a larger one was accepted. */
 const LARGE_BYTES = 512 * 1024
+/** The size of a group grows within these limits, while the brokers respond quickly. */
+const GROUP_BYTES = { least: 64 * 1024, most: 2 * 1024 * 1024 }
+/** A quota allows a burst of ten seconds, so faster growth could be throttled beyond the timeout. */
+const GROWTH = 1.3
+/** A slower group halves the size, so that a slow network or a quota does not cause a timeout. */
+const QUICK_MS = 250
+/** Counted for each line, so that empty lines fill a group too. */
+const LINE_BYTES = 32
 
 export class LineSender {
   /** The number of acknowledged records. */
@@ -20,32 +30,59 @@ export class LineSender {
   isWaiting = false
   readonly #producer: Producer
   readonly #topic: string
+  readonly #clock: Clock
+  readonly #failure = Promise.withResolvers<never>()
+  /** The queued lines. */
+  readonly #records: ProducerRecord[] = []
+  readonly #numbers: number[] = []
+  #queuedBytes = 0
+  #groupBytes = GROUP_BYTES.least
   #acceptedBytes = -1
+  /** Set while groups are being sent, and for good after a failure. */
+  #sending: Promise<void> | undefined
+  #hasFailed = false
+  #onRoom = () => {}
 
-  constructor(producer: Producer, topic: string) {
+  /** `producer` must have the option `stopsAtFailure`. */
+  constructor(producer: Producer, topic: string, clock: Clock) {
     this.#producer = producer
     this.#topic = topic
+    this.#clock = clock
+    this.failed.catch(() => {})
   }
 
   get summary(): string {
     return `sent ${this.sent} ${this.sent === 1 ? 'record' : 'records'} to ${this.#topic}`
   }
 
-  /**
-   * Sends a record alone if it is larger than any that was accepted before. If the broker rejects
-   * it as too large, all earlier lines have been sent and no later one has. Throws UserError.
-   */
-  async sendLines(lines: readonly Line[]): Promise<void> {
-    let start = 0
-    for (const [at, line] of lines.entries()) {
-      const bytes = sizeOf(line.record)
-      if (bytes <= this.#acceptedBytes) continue
-      await this.#sendTogether(lines.slice(start, at))
-      await this.#sendTogether([line])
-      this.#acceptedBytes = Math.min(bytes, LARGE_BYTES)
-      start = at + 1
+  /** Rejects with UserError as soon as a line has failed. */
+  get failed(): Promise<never> {
+    return this.#failure.promise
+  }
+
+  /** Queues a line until the next call of `ready` or `finish`. */
+  add(number: number, record: ProducerRecord): void {
+    this.#records.push(record)
+    this.#numbers.push(number)
+    this.#queuedBytes += sizeOf(record) + LINE_BYTES
+  }
+
+  /** Starts to send the queued lines, and resolves when there is room for more. Throws UserError. */
+  async ready(): Promise<void> {
+    this.#start()
+    while (this.#queuedBytes >= this.#groupBytes && !this.#hasFailed) {
+      await new Promise<void>((resolve) => {
+        this.#onRoom = resolve
+      })
     }
-    await this.#sendTogether(lines.slice(start))
+    if (this.#hasFailed) await this.failed
+  }
+
+  /** Resolves when all lines have been acknowledged. Throws UserError. */
+  async finish(): Promise<void> {
+    this.#start()
+    await this.#sending
+    if (this.#hasFailed) await this.failed
   }
 
   /** Throws KafkaError or ClientError. */
@@ -59,19 +96,61 @@ export class LineSender {
     }
   }
 
-  async #sendTogether(lines: readonly Line[]): Promise<void> {
-    const [first] = lines
-    if (first === undefined) return
+  #start(): void {
+    if (this.#records.length > 0) this.#sending ??= this.#sendGroups()
+  }
+
+  async #sendGroups(): Promise<void> {
     try {
-      await this.send(lines.map(({ record }) => record))
+      while (this.#records.length > 0) {
+        const startMs = this.#clock.monotonicMs()
+        const { records, numbers, isFull } = this.#takeGroup()
+        this.#onRoom()
+        await this.#sendGroup(records, numbers)
+        const firstBytes = Math.min(sizeOf(records[0]!), LARGE_BYTES)
+        this.#acceptedBytes = Math.max(this.#acceptedBytes, firstBytes)
+        const isQuick = this.#clock.monotonicMs() - startMs < QUICK_MS
+        if (!isQuick) this.#groupBytes = Math.max(this.#groupBytes / 2, GROUP_BYTES.least)
+        else if (isFull) this.#groupBytes = Math.min(this.#groupBytes * GROWTH, GROUP_BYTES.most)
+      }
+      this.#sending = undefined
+    } catch (error) {
+      this.#hasFailed = true
+      this.#failure.reject(error)
+      this.#onRoom()
+    }
+  }
+
+  /**
+   * A record goes alone if it is larger than any that was accepted before. If the broker rejects it
+   * as too large, all earlier lines have been sent and no later one has.
+   */
+  #takeGroup() {
+    let [count, bytes] = [0, 0]
+    for (const record of this.#records) {
+      const recordBytes = sizeOf(record)
+      const isAlone = recordBytes > this.#acceptedBytes
+      if (isAlone && count > 0) break
+      count++
+      bytes += recordBytes + LINE_BYTES
+      if (isAlone || bytes >= this.#groupBytes) break
+    }
+    this.#queuedBytes -= bytes
+    const [records, numbers] = [this.#records.splice(0, count), this.#numbers.splice(0, count)]
+    return { records, numbers, isFull: bytes >= this.#groupBytes }
+  }
+
+  async #sendGroup(records: readonly ProducerRecord[], numbers: readonly number[]): Promise<void> {
+    try {
+      await this.send(records)
     } catch (error) {
       if (!(error instanceof KafkaError || error instanceof ClientError)) throw error
       const isTooLarge = error instanceof KafkaError && error.code === MESSAGE_TOO_LARGE
-      let message = `lines ${first.number} to ${lines.at(-1)!.number} may not have been written`
-      if (lines.length === 1) {
+      let message = `lines ${numbers[0]} to ${numbers.at(-1)} may not have been written`
+      if (records.length === 1) {
         message = isTooLarge
-          ? `line ${first.number} has ${sizeOf(first.record)} bytes, too many for max.message.bytes`
-          : `line ${first.number} was not acknowledged`
+          ? `line ${numbers[0]} has ${sizeOf(records[0]!)} bytes, too many for max.message.bytes`
+          : `line ${numbers[0]} was not acknowledged`
       }
       const text = `${error.message}; ${message}; ${this.summary} before that`
       throw new UserError(text, exitCodeOf(error), { cause: error })

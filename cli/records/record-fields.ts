@@ -5,6 +5,7 @@ import { isObject, parseJson, printJson } from '../../libraries/schemas/json-tex
 import { shown } from '../../libraries/schemas/schema.ts'
 import { timeCount } from '../../libraries/schemas/times.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
+import { JsonProjection } from './json-projection.ts'
 
 export interface FieldOptions {
   readonly keyField?: string
@@ -17,29 +18,40 @@ const MILLISECONDS = /^(\d{13}|[3-9]\d{11})$/
 const SECONDS = /^\d{9,10}(\.\d+)?$/
 const NUMERIC_KINDS = /^(int|long|float|double|.*timestamp.*)$/
 
-/** `keyType` is set if the keys have a schema, and must therefore be JSON. Throws UserError. */
-export function withFields(
-  record: ProducerRecord,
+/**
+ * Returns a function that adds the key and the timestamp to a record, and throws UserError.
+ * `keyType` is set if the keys have a schema, and must therefore be JSON.
+ */
+export function fieldReader(
   { keyField, timestampField }: FieldOptions,
   keyType?: ValueType,
-): ProducerRecord {
-  const row = record.value && attemptJson(() => UTF8.decode(record.value!))
+): (record: ProducerRecord) => ProducerRecord {
+  const projection = new JsonProjection((name) => name === keyField || name === timestampField)
+  const keyOf = (bytes: Buffer) => {
+    const json = keyType && jsonOfText(String(bytes), keyType)
+    return json === undefined ? bytes : Buffer.from(json)
+  }
+  return ({ key = null, value, headers = [], partition, timestampMs }) => {
+    const bytes = value as Buffer | null
+    const isRead = bytes !== null && projection.read(bytes)
+    const textOf = (name: string) =>
+      (isRead && projection.textOf(bytes, name)) || Buffer.from(parsedField(value, name))
+    if (keyField !== undefined) key = keyOf(textOf(keyField))
+    if (timestampField !== undefined) timestampMs = timeMsOf(String(textOf(timestampField)).trim())
+    return { key, value, headers, partition, timestampMs }
+  }
+}
+
+function parsedField(json: Uint8Array | null, name: string): string {
+  const row = json && attemptJson(() => UTF8.decode(json))
   if (!isObject(row)) throw new UserError('the value has no fields, as it is not a JSON object')
-  const textOf = (name: string) => {
-    if (!Object.hasOwn(row, name)) {
-      const names = Object.keys(row).slice(0, 20).map(shown).join(', ')
-      throw new UserError(`the field ${shown(name)} is missing; the fields are ${names}`)
-    }
-    const value = row[name] ?? ''
-    if (value === '') throw new UserError(`the field ${shown(name)} is empty`)
-    return typeof value === 'string' ? value : printJson(value)
+  if (!Object.hasOwn(row, name)) {
+    const names = Object.keys(row).slice(0, 20).map(shown).join(', ')
+    throw new UserError(`the field ${shown(name)} is missing; the fields are ${names}`)
   }
-  const keyOf = (text: string) => Buffer.from((keyType && jsonOfText(text, keyType)) ?? text)
-  return {
-    ...record,
-    ...(keyField !== undefined && { key: keyOf(textOf(keyField)) }),
-    ...(timestampField !== undefined && { timestampMs: timeMsOf(textOf(timestampField).trim()) }),
-  }
+  const value = row[name] ?? ''
+  if (value === '') throw new UserError(`the field ${shown(name)} is empty`)
+  return typeof value === 'string' ? value : printJson(value)
 }
 
 /** Spreadsheets omit the hour's leading zero, and PostgreSQL the minutes of the offset. */

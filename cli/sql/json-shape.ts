@@ -4,7 +4,7 @@
  */
 import { isObject, type JsonObject } from '../../libraries/schemas/json-text.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
-import type { JsonProjection } from './json-projection.ts'
+import type { JsonProjection } from '../records/json-projection.ts'
 import {
   DECIMAL_DIGITS_MAX,
   DECIMAL_SCALE_MAX,

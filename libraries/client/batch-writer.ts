@@ -18,6 +18,7 @@ import type { Cluster, TopicOptions } from './cluster.ts'
 import { ClientError, check, deliveryTimedOut, hasCode, KafkaError } from './errors.ts'
 import { PRODUCE_CHANNEL } from './observe/channels.ts'
 import { ProduceRequests } from './produce-requests.ts'
+import type { ProducerRecord } from './producer-record.ts'
 import { isBeforeAppend, persist } from './retry.ts'
 import type { TopicView } from './topic-table.ts'
 
@@ -44,14 +45,12 @@ export interface Identity {
   readonly sequences: Map<string, number>
 }
 
-type UnfinishedRecord = Omit<NewRecord, 'key' | 'timestampMs'> & Partial<NewRecord>
-
 export interface OutgoingBatch {
   readonly topic: string
   /** The ID of the topic whose partition count has placed the records. */
   readonly topicId: string
   readonly partition: number
-  readonly records: readonly UnfinishedRecord[]
+  readonly records: readonly ProducerRecord[]
   /** No retry starts after this time. */
   readonly deadlineMs: number
   /** The write fails after this long, even while a request is pending. */
@@ -253,12 +252,12 @@ export class BatchWriter {
 }
 
 /** Fills in default keys and timestamps. Returns the same array if none are missing. */
-function completed(records: readonly UnfinishedRecord[], nowMs: number): readonly NewRecord[] {
-  const isWhole = ({ key, timestampMs }: UnfinishedRecord) => {
+function completed(records: readonly ProducerRecord[], nowMs: number): readonly NewRecord[] {
+  const isWhole = ({ key, timestampMs }: ProducerRecord) => {
     return key !== undefined && timestampMs !== undefined
   }
   if (records.every(isWhole)) return records as readonly NewRecord[]
-  return records.map(({ key = null, timestampMs = nowMs, ...rest }) => {
-    return { ...rest, key, timestampMs }
+  return records.map(({ key = null, timestampMs = nowMs, value, headers }) => {
+    return { key, value, headers, timestampMs }
   })
 }

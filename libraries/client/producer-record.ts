@@ -9,7 +9,7 @@ export interface ProducerRecord {
   readonly headers?: readonly { key: string; value: Uint8Array | null }[]
   /** If omitted, the partition is chosen by key, or round-robin for records without a key. */
   readonly partition?: number | undefined
-  readonly timestampMs?: number
+  readonly timestampMs?: number | undefined
 }
 
 /** Returns the total length of a record's key, value and headers. */

@@ -47,6 +47,8 @@ export interface ProducerOptions extends BatchWriterOptions, TopicOptions {
   readonly bufferBytes?: number
   /** A call is rejected if it arrives while this much is unacknowledged. Default: no limit. */
   readonly bufferBytesMax?: number
+  /** Whether a batch that begins with a record of a failed call is dropped, to leave no gap. */
+  readonly stopsAtFailure?: boolean
   /** Where the round-robin starts, so that short-lived processes do not all use partition 0. */
   readonly firstTurn?: number
   /** Returns the error with which a call is rejected. Default: the cause. */
@@ -391,7 +393,8 @@ export class Producer {
         outage === undefined
           ? this.responseTimeoutMs
           : batch.calls[0]!.deadlineMs - clock.monotonicMs()
-      if (limitMs <= 0) this.#fail(batch, outage!, false)
+      const earlier = this.#options.stopsAtFailure ? batch.calls[0]!.error : undefined
+      if (limitMs <= 0 || earlier !== undefined) this.#fail(batch, earlier ?? outage!, false)
       else {
         const error = await this.#deliver(topic, partition, batch, limitMs)
         outage = isTransient(error) ? error : undefined

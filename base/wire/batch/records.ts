@@ -82,7 +82,9 @@ export interface NewRecord {
   readonly timestampMs: number
   readonly key: Uint8Array | null
   readonly value: Uint8Array | null
-  readonly headers?: readonly { readonly key: string; readonly value: Uint8Array | null }[]
+  readonly headers?:
+    | readonly { readonly key: string; readonly value: Uint8Array | null }[]
+    | undefined
 }
 
 export interface BatchOptions {

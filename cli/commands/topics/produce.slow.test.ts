@@ -1,6 +1,7 @@
 /** Runs `produce` and `consume` as child processes, and compares bytes. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -147,6 +148,40 @@ describe('cli/commands/topics/produce and consume', () => {
     assert.match(err, /line 4 .*sent 3 records/)
     const lines = String(await read('large')).split('\n')
     assert.equal(lines.sort().join(''), 'abc')
+  })
+
+  it('writes no line after a batch that the broker has rejected', async () => {
+    await run('topic create keyed -p 1 -c cleanup.policy=compact -c max.message.bytes=1000000')
+    const lines = Array.from({ length: 9000 }, (_, at) => `${at + 1}:`.padEnd(1000, 'x'))
+    // A compacted topic rejects a record without a key.
+    for (const bad of [5000, 5700]) {
+      const input = lines.with(bad - 1, '-:').join('\n')
+      const before = String(await read('keyed -k')).length
+      const { code, err } = await run('produce keyed -K : --null-marker -', input)
+      assert.equal(code, EXIT.failure)
+      const [first, last, sent] = /lines (\d+) to (\d+) .* sent (\d+) /
+        .exec(err)!
+        .slice(1)
+        .map(Number)
+      const written = String(await read('keyed -k'))
+        .slice(before)
+        .split('\n')
+        .slice(0, -1)
+      assert.ok(
+        first === sent! + 1 && sent! <= written.length && written.length < bad && bad <= last!,
+        err,
+      )
+      assert.ok(written.every((line, at) => line.startsWith(`${at + 1}\t`)))
+    }
+  })
+
+  it('reports a failed line while its input is still open', async () => {
+    const child = spawn(process.execPath, [PROGRAM, 'produce', 'open', '-b', nodes.bootstrap])
+    child.stdin.write(`a\n${'x'.repeat(20_000)}\nunfinished`)
+    const [err, [code]] = await Promise.all([child.stderr.toArray(), once(child, 'close')])
+    assert.equal(code, EXIT.failure)
+    assert.match(err.join(''), /line 2 .*sent 1 record/)
+    assert.equal(String(await read('open')), 'a\n')
   })
 
   it('does not commit records that it failed to write', async function () {

@@ -9,9 +9,9 @@ import type { MapEntries } from '../../../libraries/schemas/schema.ts'
 import { mapEntriesOption, type RegistryOptions, registryOption } from '../../client/registry.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { printStatus, statOfStream } from '../../output.ts'
-import { checkCharset, linesOf, RECORD_BYTES_MAX } from '../../records/input-lines.ts'
+import { checkCharset, type Lines, linesOf, RECORD_BYTES_MAX } from '../../records/input-lines.ts'
 import { LineParser, type RecordOptions } from '../../records/line-parser.ts'
-import { type Line, LineSender } from '../../records/line-sender.ts'
+import { LineSender } from '../../records/line-sender.ts'
 
 interface ProduceOptions extends SharedOptions, RecordOptions, RegistryOptions {
   readonly type?: string
@@ -107,13 +107,20 @@ async function produce(this: Command, topic: string, named: string | undefined) 
   const { encode, readLines } = await conversionsOf(topic, options)
   const single = plain && encode ? await encode(plain) : plain
   await withCluster(options, async (cluster) => {
-    const deliveryTimeoutMs = cluster.options.timeoutMs
-    const producer = new Producer(cluster, { compression: options.compression, deliveryTimeoutMs })
-    const sender = new LineSender(producer, topic)
+    const producer = new Producer(cluster, {
+      compression: options.compression,
+      deliveryTimeoutMs: cluster.options.timeoutMs,
+      stopsAtFailure: true,
+    })
+    const sender = new LineSender(producer, topic, cluster.clock)
     const stopReporting = reportProgress(sender, topic)
     try {
       if (single !== undefined) await sender.send([single])
-      else await sendInput({ cluster, topic, sender, parser, encode }, readLines())
+      else {
+        const sending = sendInput({ cluster, topic, sender, parser, encode }, readLines())
+        // A failure must not wait for the next line of an idle pipe.
+        await Promise.race([sending, sender.failed]).finally(() => process.stdin.destroy())
+      }
     } finally {
       stopReporting()
     }
@@ -131,14 +138,11 @@ async function conversionsOf(topic: string, options: ProduceOptions) {
   const schemas = options.schema
     ? await (await import('../../records/schema-json.ts')).jsonEncoder(topic, options)
     : undefined
-  let encode = schemas?.encode
+  let encode: Sending['encode'] = schemas?.encode
   if ((options.keyField ?? options.timestampField) !== undefined) {
-    const { withFields } = await import('../../records/record-fields.ts')
-    const keyType = await schemas?.typeOf('key')
-    encode = async (plain) => {
-      const record = withFields(plain, options, keyType)
-      return schemas?.encode(record) ?? record
-    }
+    const { fieldReader } = await import('../../records/record-fields.ts')
+    const withFields = fieldReader(options, await schemas?.typeOf('key'))
+    encode = schemas ? (plain) => schemas.encode(withFields(plain)) : withFields
   }
   const reading = { ...options, notify: printStatus }
   if (options.input !== 'csv') return { encode, readLines: () => linesOf(standardInput(), reading) }
@@ -226,42 +230,40 @@ interface Sending {
   readonly topic: string
   readonly sender: LineSender
   readonly parser: LineParser
-  readonly encode: ((record: ProducerRecord) => Promise<ProducerRecord>) | undefined
+  readonly encode:
+    | ((record: ProducerRecord) => ProducerRecord | Promise<ProducerRecord>)
+    | undefined
 }
 
 /**
- * Sends the lines as soon as they are read. Input accumulates while a request is in flight, so a
- * slow pipe gets low latency and a fast one gets large batches. A bad line ends the command, after
- * all lines before it have been sent.
+ * Sends the lines as soon as they are read. A bad line ends the command, after all lines before it
+ * have been sent.
  */
-async function sendInput(sending: Sending, input: AsyncIterable<Buffer[]>): Promise<void> {
+async function sendInput(sending: Sending, input: AsyncIterable<Lines>): Promise<void> {
   const { sender, parser, encode } = sending
   let number = 1
-  let parsed: Line[] = []
   let partitionCount = 0
-  let isSending = false
   try {
-    for await (const lines of input) {
-      for (const line of lines) {
-        const record = parser.ofLine(line, number)
-        if (record?.partition !== undefined && record.partition >= partitionCount) {
+    for await (const { lines, isText } of input) {
+      for (let at = 0; at < lines.length; at++, number++) {
+        const record = parser.ofLine(lines[at]!, number, isText)
+        if (record === undefined) continue
+        if (record.partition !== undefined && record.partition >= partitionCount) {
           partitionCount = await expectPartition(sending, record.partition)
         }
-        if (record !== undefined)
-          parsed.push({ number, record: encode ? await encode(record) : record })
-        number++
+        const encoded = encode?.(record) ?? record
+        sender.add(number, encoded instanceof Promise ? await encoded : encoded)
       }
-      isSending = true
-      await sender.sendLines(parsed)
-      isSending = false
-      parsed = []
+      await sender.ready()
     }
   } catch (error) {
-    if (isSending || !(error instanceof UserError)) throw error
-    await sender.sendLines(parsed)
+    // If an earlier line has failed, this throws its error instead.
+    await sender.finish()
+    if (!(error instanceof UserError)) throw error
     const message = `line ${number}: ${error.message}; ${sender.summary} before that`
     throw new UserError(message, error.exitCode, { cause: error })
   }
+  await sender.finish()
 }
 
 /** Returns the topic's partition count. Throws UserError if `partition` does not exist. */

@@ -1,5 +1,5 @@
 /**
- * Copies the members that a query needs out of a JSON object, and only validates the others. It
+ * Copies the members that a command needs out of a JSON object, and only validates the others. It
  * allocates nothing, which makes it faster than `JSON.parse`. Characters are written as their
  * codes, because the bundler turns constants into variables, which are slower.
  */
@@ -38,6 +38,8 @@ export class JsonProjection {
   count = 0
   /** False if some value needs a parser, and so is missing from `values`. */
   isPlain = true
+  /** Where the value of each member starts and ends in the text that was read. */
+  readonly #bounds: number[] = []
   readonly #isNeeded: (name: string) => boolean
   readonly #known = new Map<string, Name>()
   #last: Name | undefined
@@ -61,6 +63,22 @@ export class JsonProjection {
     while (end < json.length && isSpace(json[end]!)) end++
     this.output[this.length++] = 0x7d /* } */
     return end === json.length && (this.#isAscii || isUtf8(json))
+  }
+
+  /**
+   * Returns a member of the object that was just read, as a view of it, if it is a number or a
+   * string that has characters and no escapes. Anything else needs a parser.
+   */
+  textOf(json: Buffer, name: string): Buffer | undefined {
+    let at = this.count - 1
+    while (at >= 0 && this.names[at] !== name) at--
+    if (at < 0) return undefined
+    const [start, end] = [this.#bounds[2 * at]!, this.#bounds[2 * at + 1]!]
+    const first = json[start]!
+    if (first === 0x2d /* - */ || isDigit(first)) return json.subarray(start, end)
+    if (first !== 0x22 /* " */ || end - start === 2) return undefined
+    for (let i = start; i < end; i++) if (json[i] === 0x5c /* \ */) return undefined
+    return json.subarray(start + 1, end - 1)
   }
 
   #afterContainer(json: Buffer, start: number, depth: number): number {
@@ -98,6 +116,8 @@ export class JsonProjection {
     else for (let at = valueStart; at < end; at++) output[length++] = json[at]!
     this.length = length
     this.isPlain &&= name.isPlain && this.#value !== undefined
+    this.#bounds[2 * this.count] = valueStart
+    this.#bounds[2 * this.count + 1] = end
     this.names[this.count] = name.text
     this.values[this.count++] = this.#value === 0 ? magnitudeAt(json, valueStart, end) : this.#value
     return end

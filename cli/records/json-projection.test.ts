@@ -3,8 +3,8 @@ import { isUtf8 } from 'node:buffer'
 import * as fc from 'fast-check'
 import { shortOrLong } from '../../base/testing/test-run.ts'
 import { parseJson } from '../../libraries/schemas/json-text.ts'
+import { JsonShape } from '../sql/json-shape.ts'
 import { JsonProjection } from './json-projection.ts'
-import { JsonShape } from './json-shape.ts'
 
 function parsed(bytes: Buffer): object | undefined {
   try {
@@ -14,7 +14,7 @@ function parsed(bytes: Buffer): object | undefined {
   }
 }
 
-describe('cli/sql/json-projection', () => {
+describe('cli/records/json-projection', () => {
   it('accepts what a parser accepts, and finds the same members and types', async () => {
     const names = fc.constantFrom('a', 'aaaa', 'bb', 'aé\n', 'c\x01')
     const values = fc.oneof(
