@@ -1,5 +1,4 @@
 /** The confirmation prompt for destructive commands. */
-import { createInterface } from 'node:readline/promises'
 import { UserError } from '../base/errors.ts'
 import { escaped } from './output.ts'
 
@@ -9,6 +8,7 @@ export async function ask(question: string, isConfirmed: boolean): Promise<void>
   if (process.stdin.isTTY !== true) {
     throw new UserError(`this would ${question.replace(/\?$/, '')}; add --yes to confirm`, 2)
   }
+  const { createInterface } = await import('node:readline/promises')
   const prompt = createInterface({ input: process.stdin, output: process.stderr })
   const response = await prompt.question(`${escaped(question, '\n')} [y/N] `)
   prompt.close()

@@ -5,18 +5,25 @@
  * threads is too few. The size must be set here, because Node reads ES modules on the pool, so it
  * may already be fixed when `cli/main.ts` runs.
  *
- * The program is a single bundle with a V8 code cache next to it (`tools/release/program.ts`).
- * Loading its modules individually takes three times as long, and is done only in the repository,
- * if they are newer than the bundle. The npm package does not contain them.
+ * The program is a single bundle, and the everyday commands are in a smaller one too
+ * (`tools/release/program.ts`). Loading the modules individually takes three times as long, and is
+ * done only in the repository, if they are newer than the bundle. The npm package does not contain
+ * them, nor the V8 code cache that the build writes, so each command keeps one for its user.
  */
-const { readdirSync, readFileSync, statSync } = require('node:fs') as typeof import('node:fs')
+const fs = require('node:fs') as typeof import('node:fs')
 const { createRequire, Module } = require('node:module') as typeof import('node:module')
-const { join } = require('node:path') as typeof import('node:path')
+const { dirname, isAbsolute, join } = require('node:path') as typeof import('node:path')
 const { Script } = require('node:vm') as typeof import('node:vm')
 const { crc32 } = require('node:zlib') as typeof import('node:zlib')
 
 const PROGRAM = join(__dirname, 'program.cjs')
 const COMPILED = join(__dirname, 'program.v8')
+/** Lists the commands that are in `commands.cjs`. */
+const COMMAND_NAMES = join(__dirname, 'commands.txt')
+/** The first arguments that have a cache of their own. A node writes only to its data. */
+const CACHED = /^(?!start$)-{0,2}[a-zA-Z]+$/
+const WRITABLE_BY_OTHERS = 0o022
+const STICKY = 0o1000
 /** The compiler writes one file here for each part of the source. */
 const BUILDS = join(__dirname, '../.tsbuildinfo')
 /** Length of the digest at the end of the bundle. */
@@ -41,23 +48,29 @@ function isNodeTooOld(): boolean {
 /** False if the bundle is missing, or the compiler has run since it was built. */
 function isNewest(): boolean {
   const writtenMs = writtenAtMs(PROGRAM)
-  const builds = writtenAtMs(BUILDS) > 0 ? readdirSync(BUILDS) : []
+  const builds = writtenAtMs(BUILDS) > 0 ? fs.readdirSync(BUILDS) : []
   return writtenMs > 0 && builds.every((name) => writtenAtMs(join(BUILDS, name)) <= writtenMs)
 }
 
 function writtenAtMs(path: string): number {
-  return statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0
+  return fs.statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0
 }
 
 function run(): void {
-  const source = readFileSync(PROGRAM, 'latin1') // fast, and the bundle is pure ASCII
-  const file = readCompiled()
-  const cachedData = cacheIn(file, source.slice(-SUM_LENGTH))
-  const options = { filename: 'program.cjs', ...(cachedData && { cachedData }) }
-  const load = new Script(Module.wrap(source), options).runInThisContext()
-  release(file)
+  const command = process.argv[2] ?? ''
+  const isEveryday = command !== '' && String(read(COMMAND_NAMES)).split('\n').includes(command)
+  const filename = isEveryday ? 'commands.cjs' : 'program.cjs'
+  const path = join(__dirname, filename)
+  const source = fs.readFileSync(path, 'latin1') // fast, and the bundle is pure ASCII
+  const mark = `${source.slice(-SUM_LENGTH)} ${process.version} ${process.platform} ${process.arch}`
+  const built = isEveryday ? undefined : cacheIn(COMPILED, mark)
+  const ownPath = built === undefined ? userCachePath(command) : undefined
+  const cachedData = ownPath !== undefined && isPrivate(ownPath) ? cacheIn(ownPath, mark) : built
+  const script = new Script(Module.wrap(source), { filename, ...(cachedData && { cachedData }) })
+  if (cachedData !== undefined) release(cachedData)
+  if (ownPath !== undefined && script.cachedDataRejected !== false) saveAtExit(script, ownPath, mark)
   const program = { exports: {} as { main(): void } }
-  load(program.exports, createRequire(PROGRAM), program, PROGRAM, __dirname)
+  script.runInThisContext()(program.exports, createRequire(path), program, path, __dirname)
   program.exports.main()
 }
 
@@ -66,29 +79,94 @@ function run(): void {
  * otherwise stay in memory until a major garbage collection, and an idle node rarely has one.
  */
 function release({ buffer, length }: Buffer): void {
-  const ownsMemory = length > 0 && length === buffer.byteLength
-  if (ownsMemory) structuredClone(buffer, { transfer: [buffer as ArrayBuffer] })
+  // A smaller buffer may be a part of Node's shared pool.
+  if (length > Buffer.poolSize) structuredClone(buffer, { transfer: [buffer as ArrayBuffer] })
 }
 
-/** Returns the file with the code cache, or no bytes if it is unreadable. */
-function readCompiled(): Buffer {
+/** Returns no bytes if the file is unreadable. */
+function read(path: string): Buffer {
   try {
-    return readFileSync(COMPILED)
+    return fs.readFileSync(path)
   } catch {
     return Buffer.alloc(0)
   }
 }
 
 /**
- * Returns the V8 code cache for the bundle with this digest. V8 itself checks the source length,
- * its own version and its flags, and recompiles on a mismatch, but it does not check the platform.
- * Nor does it check the contents, and would execute a corrupt cache. The file holds the cache, its
+ * Returns the V8 code cache in a file, if it has this mark. V8 itself checks the source length, its
+ * own version and its flags, and recompiles on a mismatch, but it does not check the platform. Nor
+ * does it check the contents, and would execute a corrupt cache. The file holds the cache, its
  * CRC-32 and the mark.
  */
-function cacheIn(file: Buffer, sum: string): Buffer | undefined {
-  const mark = `${sum} ${process.version} ${process.platform} ${process.arch}`
+function cacheIn(path: string, mark: string): Buffer | undefined {
+  const file = read(path)
   const cacheBytes = file.length - mark.length - CRC_BYTES
   if (cacheBytes < 0 || file.toString('latin1', cacheBytes + CRC_BYTES) !== mark) return undefined
   const cache = file.subarray(0, cacheBytes)
   return crc32(cache) === file.readUInt32BE(cacheBytes) ? cache : undefined
+}
+
+/** Returns where this user keeps the cache of a command, or undefined if no place is safe. */
+function userCachePath(command: string): string | undefined {
+  const { XDG_CACHE_HOME, HOME = '', NODE_DISABLE_COMPILE_CACHE } = process.env
+  const base = XDG_CACHE_HOME || join(HOME, '.cache')
+  // Windows has no user IDs, and its permissions cannot be checked.
+  const isPossible = process.geteuid !== undefined && isAbsolute(base)
+  if (!isPossible || !CACHED.test(command) || NODE_DISABLE_COMPILE_CACHE) return undefined
+  try {
+    const folder = privateFolder(join(base, 'odradek'), 2)
+    return folder !== undefined && isPrivate(folder) ? join(folder, `${command}.v8`) : undefined
+  } catch {
+    return undefined
+  }
+}
+
+/**
+ * Returns the real path of a folder if no other user can replace it, and creates up to `levels` of
+ * it. Under sudo, the home directory can be that of another user, and nothing is created there.
+ */
+function privateFolder(path: string, levels: number): string | undefined {
+  if (!fs.existsSync(path)) {
+    if (levels === 0 || privateFolder(dirname(path), levels - 1) === undefined) return undefined
+    fs.mkdirSync(path, 0o700)
+  }
+  const real = fs.realpathSync.native(path)
+  for (let folder = real; isPrivate(folder, STICKY); folder = dirname(folder)) {
+    if (folder === dirname(folder)) return real
+  }
+  return undefined
+}
+
+/** Whether only this user and root can write here. In a sticky folder, others can only add files. */
+function isPrivate(path: string, excusingMode = 0): boolean {
+  try {
+    const stats = fs.lstatSync(path)
+    const isOwn = stats.uid === process.geteuid!() || stats.uid === 0
+    const isShared = (stats.mode & WRITABLE_BY_OTHERS) !== 0 && (stats.mode & excusingMode) === 0
+    return isOwn && !isShared && (stats.isFile() || stats.isDirectory())
+  } catch {
+    return false
+  }
+}
+
+/** V8 caches the functions that have run, so a command that has failed would leave out too many. */
+function saveAtExit(script: InstanceType<typeof Script>, path: string, mark: string): void {
+  if (process.argv.slice(3).some((word) => word === '-h' || word === '--help')) return
+  const { cachedDataVersionTag } = require('node:v8') as typeof import('node:v8')
+  const flags = cachedDataVersionTag()
+  process.once('exit', (code) => {
+    // V8 would reject the cache if the command has changed one of its flags.
+    if (code !== 0 || cachedDataVersionTag() !== flags) return
+    try {
+      // A reader rejects a file that is still incomplete, by its mark and its CRC.
+      fs.rmSync(path, { force: true })
+      const file = fs.openSync(path, 'wx', 0o600)
+      const cache = script.createCachedData()
+      const crc = Buffer.alloc(CRC_BYTES)
+      crc.writeUInt32BE(crc32(cache))
+      fs.writeFileSync(file, Buffer.concat([cache, crc, Buffer.from(mark)]))
+    } catch {
+      // The disk is full or read-only, and the next run compiles the bundle again.
+    }
+  })
 }

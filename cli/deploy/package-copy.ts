@@ -16,7 +16,7 @@ const PARTS = [
   'deploy/prometheus/alerts.yml',
   'deploy/prometheus/recording.yml',
 ]
-const BUNDLE = /^(console|revision|[\w-]+\.cjs|program\.(v8|licences\.txt))$/
+const BUNDLE = /^(commands\.txt|console|revision|[\w-]+\.cjs|program\.(v8|licences\.txt))$/
 
 export function copyPackage(target: string): void {
   for (const part of PARTS) copy(join(PACKAGE_ROOT, part), join(target, part))

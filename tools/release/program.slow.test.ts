@@ -3,19 +3,26 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import {
   appendFileSync,
+  chmodSync,
+  chownSync,
   copyFileSync,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readFileSync,
+  renameSync,
   rmSync,
+  statSync,
+  symlinkSync,
   utimesSync,
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { PROGRAM } from '../../base/testing/program.ts'
+import { skip } from '../../base/testing/skip.ts'
 import { ROOT } from '../deploy/tools.ts'
-import { writeCompiled } from './program.ts'
+import { withDigest, writeCompiled } from './program.ts'
 import { recordStartCache } from './start-cache.ts'
 import { isUpToDate } from './up-to-date.ts'
 
@@ -140,6 +147,101 @@ describe('tools/release/program', () => {
     bytes.write('broken', bytes.indexOf('intact'))
     writeFileSync(compiled, bytes)
     assert.equal(output(), 'rejected: undefined, intact')
+  })
+
+  describe("the user's code cache", () => {
+    const [COLD, WARM] = ['rejected: undefined, one', 'rejected: false, one']
+    const inHome = (path = '') => join(root, 'home', path)
+    const CACHE = '.cache/odradek/topic.v8'
+    const install = (code: string, name = 'program.cjs') =>
+      writeFileSync(join(folder, name), withDigest(code).program)
+    const command = (words = 'topic', env: NodeJS.ProcessEnv = {}) => {
+      const args = [
+        '-r',
+        join(root, 'listen.cjs'),
+        join(folder, 'odradek.cjs'),
+        ...words.split(' '),
+      ]
+      const options = { encoding: 'utf8', env: { HOME: inHome(), ...env }, cwd: root } as const
+      const { stdout, stderr } = spawnSync(process.execPath, args, options)
+      return stdout + stderr
+    }
+    beforeEach(function () {
+      if (process.platform === 'win32') skip(this, 'Windows has no such cache')
+      mkdirSync(inHome(), 0o755)
+      install(codeThatPrints('one'))
+    })
+
+    it('is written privately, and replaced when it is stale, corrupt or for other flags', () => {
+      assert.deepEqual([command(), command()], [COLD, WARM])
+      assert.equal(statSync(inHome(CACHE)).mode & 0o077, 0)
+      const bytes = readFileSync(inHome(CACHE))
+      bytes.write('two', bytes.indexOf('one'))
+      writeFileSync(inHome(CACHE), bytes)
+      assert.deepEqual([command(), command()], [COLD, WARM])
+      assert.equal(command('topic', { NODE_OPTIONS: '--jitless' }), 'rejected: true, one')
+      assert.deepEqual([command(), command()], ['rejected: true, one', WARM])
+      install(codeThatPrints('two'))
+      assert.equal(command(), 'rejected: undefined, two')
+    })
+
+    it('is not loaded from a place that another user can write', () => {
+      command()
+      for (const path of [CACHE, '.cache/odradek', '.cache', '', '..'].map(inHome)) {
+        const { mode, uid, gid } = statSync(path)
+        const changes = [0o020, 0o002].map((bit) => () => chmodSync(path, mode | bit))
+        if (uid === 0) changes.push(() => chownSync(path, 1, gid))
+        for (const change of changes) {
+          change()
+          assert.equal(command(), COLD, path)
+          chmodSync(path, mode)
+          chownSync(path, uid, gid)
+        }
+      }
+      assert.equal(command(), WARM)
+      chmodSync(inHome('.cache/odradek'), 0o1777)
+      assert.equal(command(), COLD)
+    })
+
+    it('is not reached through a link to a shared place', () => {
+      command()
+      mkdirSync(inHome('shared'))
+      chmodSync(inHome('shared'), 0o777)
+      for (const path of [CACHE, '.cache/odradek']) {
+        const moved = inHome(`shared/${path.length}`)
+        renameSync(inHome(path), moved)
+        symlinkSync(moved, inHome(path))
+        assert.equal(command(), COLD, path)
+      }
+    })
+
+    it('is not written by a node, by a failure, or without a usable home', () => {
+      writeFileSync(inHome('file'), '')
+      for (const HOME of ['', 'home', inHome('file'), inHome('missing')])
+        assert.equal(command('topic', { HOME }), COLD)
+      assert.equal(command('topic', { NODE_DISABLE_COMPILE_CACHE: '1' }), COLD)
+      for (const words of ['start', '../topic']) assert.equal(command(words), COLD)
+      assert.ok(!existsSync(inHome('.cache')) && !existsSync(inHome('missing')))
+      install('exports.main = () => { process.exitCode = 1 }')
+      command()
+      assert.ok(!existsSync(inHome(CACHE)))
+    })
+
+    it('serves the smaller bundle of the commands that it lists', () => {
+      install(codeThatPrints('small'), 'commands.cjs')
+      writeFileSync(join(folder, 'commands.txt'), 'group\ntopic')
+      assert.deepEqual(
+        [command(), command(), command('top')],
+        ['rejected: undefined, small', 'rejected: false, small', COLD],
+      )
+    })
+  })
+
+  it('has each listed command in the smaller bundle', () => {
+    for (const name of readFileSync(join(ROOT, 'dist/node/commands.txt'), 'utf8').split('\n')) {
+      const { stdout } = spawnSync(process.execPath, [PROGRAM, name, '-h'], { encoding: 'utf8' })
+      assert.ok(stdout.startsWith(`Usage: odradek ${name} `), name)
+    }
   })
 
   it('has a bin entry that says what to do before the first build', () => {

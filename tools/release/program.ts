@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto'
 import { copyFileSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { build, type Plugin } from 'esbuild'
 import { COMMON_JS, LIBZSTD_INPUT, lazyEntries } from './esbuild-options.ts'
@@ -36,6 +36,21 @@ const LOAD_AWS_CHUNK: Plugin = {
     }))
   },
 }
+/** The commands that also get a smaller bundle. Each is in a file of its name. */
+const EVERYDAY = [
+  ...['topic', 'produce', 'consume', 'group', 'sql', 'schema', 'queue', 'streams', 'transaction'],
+  ...['acl', 'role', 'user', 'quota', 'node', 'partition', 'top'],
+]
+/** `cli/program.ts` loads only the command that is named, so the others can be left out. */
+const ONLY_EVERYDAY: Plugin = {
+  name: 'only-everyday',
+  setup(bundler) {
+    bundler.onResolve({ filter: /\.js$/ }, ({ path, importer, kind }) => {
+      const isCommand = /cli.program\.js$/.test(importer) && kind !== 'import-statement'
+      return isCommand && !EVERYDAY.includes(basename(path, '.js')) ? { external: true } : undefined
+    })
+  },
+}
 const BANNER = { js: COMMON_JS.banner.js + REAL_TIMERS }
 
 /**
@@ -57,9 +72,23 @@ export async function writeProgram(root: string): Promise<void> {
   })
   const inputs = [...Object.keys(metafile.inputs), ...(await writeChunks(root)), LIBZSTD_INPUT]
   writeFileSync(join(folder, 'program.licences.txt'), licences(root, inputs))
+  await writeEveryday(root)
   if ((await writeCompiled(folder, outputFiles[0]!.text)) === 'all') {
     process.stderr.write('The build could not start a node, so it wrote a larger code cache.\n')
   }
+}
+
+async function writeEveryday(root: string): Promise<void> {
+  const { outputFiles } = await build({
+    ...COMMON_JS,
+    stdin: lazyEntries(root, { main: 'dist/cli/main.js' }),
+    absWorkingDir: root,
+    write: false,
+    external: NATIVE,
+    plugins: [LOAD_AWS_CHUNK, ONLY_EVERYDAY],
+  })
+  writeFileSync(join(root, 'dist/node/commands.cjs'), withDigest(outputFiles[0]!.text).program)
+  writeFileSync(join(root, 'dist/node/commands.txt'), EVERYDAY.join('\n'))
 }
 
 /** Returns the input files. */
@@ -110,8 +139,7 @@ export async function writeConsole(
  * `node/odradek.cts` matches the two by their digest.
  */
 export async function writeCompiled(folder: string, code: string): Promise<'start' | 'all'> {
-  const sum = createHash('sha256').update(code).digest('hex')
-  const program = `${inAscii(code)}//${sum}`
+  const { sum, program } = withDigest(code)
   const mark = `${sum} ${process.version} ${process.platform} ${process.arch}`
   const recorded = await recordStartCache(program, join(folder, 'program.cjs'))
   const cache = recorded ?? fullCache(program)
@@ -120,6 +148,11 @@ export async function writeCompiled(folder: string, code: string): Promise<'star
   writeFileSync(join(folder, 'program.v8'), Buffer.concat([cache, crc, Buffer.from(mark)]))
   writeFileSync(join(folder, 'program.cjs'), program)
   return recorded === undefined ? 'all' : 'start'
+}
+
+export function withDigest(code: string): { sum: string; program: string } {
+  const sum = createHash('sha256').update(code).digest('hex')
+  return { sum, program: `${inAscii(code)}//${sum}` }
 }
 
 /**

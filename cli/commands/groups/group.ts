@@ -18,7 +18,7 @@ import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../
 import { ask } from '../../confirm.ts'
 import { forEach } from '../../outcomes.ts'
 import { type Format, print, printRows, printStatus } from '../../output.ts'
-import { splitSetting } from '../topics/topic.ts'
+import { splitSetting } from '../topics/split-setting.ts'
 import { addResetCommand } from './group-reset.ts'
 import { printShareGroup } from './group-share.ts'
 

@@ -16,7 +16,7 @@ import { topicOfWarning } from '../../../node/backup/catalog.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
 import { type Format, isText, print, printResult, printRows, printStatus } from '../../output.ts'
-import { splitSetting } from './topic.ts'
+import { splitSetting } from './split-setting.ts'
 
 /** The interval between progress lines grows with the time that has passed. */
 const REPORT_MS_MIN = 2000

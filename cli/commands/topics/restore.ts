@@ -4,7 +4,6 @@
  */
 
 import { basename, resolve } from 'node:path'
-import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import { realRandom } from '../../../base/real/random.ts'
 import { commandOf } from '../../../base/shell-command.ts'
@@ -16,7 +15,7 @@ import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { ClientError, hasCode, KafkaError } from '../../../libraries/client/errors.ts'
 import { Producer, type ProducerRecord, sizeOf } from '../../../libraries/client/producer.ts'
 import { StoredTimers } from '../../../node/share/stored-timers.ts'
-import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
+import { EXIT, type SharedOptions, withCluster } from '../../client/session.ts'
 import { print, printStatus } from '../../output.ts'
 import { dateOf, type Obstacle, Survey } from '../../restore/obstacles.ts'
 import { originalTopicOf } from '../../restore/original-topic.ts'
@@ -29,43 +28,18 @@ interface RestoreOptions extends Selection {
   readonly metadataDir?: string
 }
 
+export interface AppendOptions extends SharedOptions, RestoreOptions {
+  readonly to?: string
+  readonly dryRun?: boolean
+}
+
 const SEND_RECORDS = 500
 const SEND_BYTES = 512 * 1024
 
-export function addRestoreCommand(topic: Command): void {
-  withSharedOptions(
-    topic
-      .command('append <directory>')
-      .summary('Append the records of a partition directory, at new offsets')
-      .description(
-        'Append the records of a quarantined or copied partition directory to a topic. They get ' +
-          'new offsets, whereas `odradek backup restore --topic` keeps the original ones',
-      ),
-  )
-    .option(
-      '--to <partition>',
-      'Target partition as TOPIC:INDEX (default: taken from the directory name)',
-    )
-    .option('--dry-run', 'Summarize the records in the directory without producing them')
-    .option('--include-undecided', 'Also send transactions that have no commit or abort marker')
-    .option(
-      '--force',
-      'Send the records even if the topic will delete, change or repeat some of them',
-    )
-    .option(
-      '--metadata-dir <directory>',
-      'Metadata directory that describes the original topic (default: the parent directory)',
-    )
-    .action(
-      async (
-        folder: string,
-        options: SharedOptions & RestoreOptions & { to?: string; dryRun?: boolean },
-      ) => {
-        const target = targetOf(folder, options.to)
-        if (options.dryRun === true) print(summaryOf(folder, target, options))
-        else await withCluster(options, (cluster) => restore(cluster, folder, target, options))
-      },
-    )
+export async function runAppend(folder: string, options: AppendOptions): Promise<void> {
+  const target = targetOf(folder, options.to)
+  if (options.dryRun === true) print(summaryOf(folder, target, options))
+  else await withCluster(options, (cluster) => restore(cluster, folder, target, options))
 }
 
 export function targetOf(folder: string, to: string | undefined): Target {

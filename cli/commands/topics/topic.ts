@@ -2,7 +2,6 @@
 
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
-import { plainValue } from '../../../http/cluster/setting-units.ts'
 import { alterConfigs, readConfigs } from '../../../libraries/client/admin/configs.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { checkCanGrow } from '../../../libraries/client/admin/stream-apps.ts'
@@ -21,9 +20,9 @@ import { ask } from '../../confirm.ts'
 import { forEach } from '../../outcomes.ts'
 import { isText, print, printResult, printRows, printStatus } from '../../output.ts'
 import { type Move, movesOf, progressOf } from '../placement/reassignments.ts'
-import { deletionBy } from './deletion-preview.ts'
+import { addAppendCommand } from './append-command.ts'
 import { removeTopics } from './remove-topics.ts'
-import { addRestoreCommand } from './restore.ts'
+import { splitSetting } from './split-setting.ts'
 
 /** The timeout for listing reassignments. It is short, as a live controller responds quickly. */
 const MOVES_MS = 2000
@@ -37,7 +36,7 @@ export function addTopicCommands(program: Command): void {
   addDescribe(topic)
   addAlter(topic)
   addDelete(topic)
-  addRestoreCommand(topic)
+  addAppendCommand(topic)
 }
 
 function addList(topic: Command): void {
@@ -235,6 +234,7 @@ async function alter(
   asks: boolean,
 ): Promise<void> {
   const requests = remoteRequests(cluster)
+  const { deletionBy } = await import('./deletion-preview.ts')
   const deletion = await deletionBy(cluster, topic, changes)
   if (deletion !== undefined) {
     // A change that the cluster rejects deletes nothing.
@@ -256,13 +256,6 @@ function addDelete(topic: Command): void {
         await removeTopics(cluster, names)
       }),
     )
-}
-
-export function splitSetting(text: string): readonly [name: string, value: string] {
-  const at = text.indexOf('=')
-  if (at < 1) throw new UserError(`--config must be key=value, not '${text}'`, EXIT.usage)
-  const name = text.slice(0, at)
-  return [name, plainValue(name, text.slice(at + 1))]
 }
 
 /** Returns -1, which selects the broker's default, if the option is absent. */
