@@ -81,8 +81,8 @@ export class LineParser {
   }
 
   /**
-   * Returns undefined for a blank line where JSON or a key is expected. `isText` comes from `Lines`.
-   * Throws UserError.
+   * Returns undefined for a blank line where JSON or a key is expected. `isText` comes from
+   * `Lines`. Throws UserError.
    */
   ofLine(line: Buffer, number: number, isText = false): ProducerRecord | undefined {
     const { input, schema, keyField, timestampField } = this.#options

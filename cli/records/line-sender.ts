@@ -16,7 +16,7 @@ import { exitCodeOf } from '../client/session.ts'
 const LARGE_BYTES = 512 * 1024
 /** The size of a group grows within these limits, while the brokers respond quickly. */
 const GROUP_BYTES = { least: 64 * 1024, most: 2 * 1024 * 1024 }
-/** A quota allows a burst of ten seconds, so faster growth could be throttled beyond the timeout. */
+/** A quota allows a burst of ten seconds, so faster growth could be throttled past the timeout. */
 const GROWTH = 1.3
 /** A slower group halves the size, so that a slow network or a quota does not cause a timeout. */
 const QUICK_MS = 250
@@ -67,7 +67,7 @@ export class LineSender {
     this.#queuedBytes += sizeOf(record) + LINE_BYTES
   }
 
-  /** Starts to send the queued lines, and resolves when there is room for more. Throws UserError. */
+  /** Starts sending the queued lines, and resolves when more fit. Throws UserError. */
   async ready(): Promise<void> {
     this.#start()
     while (this.#queuedBytes >= this.#groupBytes && !this.#hasFailed) {

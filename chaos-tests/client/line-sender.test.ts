@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { QuotaTable, quotaKey } from '../../base/security/quotas.ts'
 import { decodeBatches } from '../../base/wire/batch/records.ts'
+import { LineSender } from '../../cli/records/line-sender.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { FakeCluster } from '../../libraries/client/testing/brokers/fake-cluster.ts'
-import { LineSender } from './line-sender.ts'
 
 const LINE_BYTES = 4000
 
-describe('cli/records/line-sender', () => {
+describe('the line sender of `produce`', () => {
   let fake: FakeCluster
   let cluster: Cluster
   let sender: LineSender
