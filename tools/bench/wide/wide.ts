@@ -2,6 +2,7 @@
 import { type BenchmarkContext, labeled, type Results } from '../harness/benchmark.ts'
 import { codecRows } from './codecs.ts'
 import { queueRows } from './queue.ts'
+import { commandRows, consoleRows } from './commands.ts'
 import { type Rows, type Timing, timeRow } from './rows.ts'
 import { tableRows } from './tables.ts'
 
@@ -9,6 +10,8 @@ import { tableRows } from './tables.ts'
 export const GROUPS: Readonly<Record<string, Rows>> = {
   codecs: codecRows,
   queue: queueRows,
+  commands: commandRows,
+  console: consoleRows,
   tables: tableRows,
 }
 const ROUNDS = 9
