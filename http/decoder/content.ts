@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { parse } from 'lossless-json'
 import { printJson } from '../../libraries/schemas/json-text.ts'
-import { fieldsOf } from '../../libraries/schemas/protobuf/decode.ts'
+import { fieldsOf } from '../../libraries/schemas/protobuf/wire.ts'
 import type { Decoded } from '../../libraries/schemas/topic-json.ts'
 import type { Notation } from '../../libraries/schemas/typed.ts'
 import type { Decoder, Payload, Reading } from '../api/records.ts'

@@ -4,7 +4,7 @@
  */
 import { Catalog } from '../../libraries/schemas/catalog.ts'
 import { type Header, type Part, type SchemaKey, unframe } from '../../libraries/schemas/framing.ts'
-import { splitIndexes } from '../../libraries/schemas/protobuf/message-indexes.ts'
+import { afterIndexes } from '../../libraries/schemas/protobuf/message-indexes.ts'
 import { RestClient } from '../../libraries/schemas/rest-client.ts'
 import { RegistryError, type Transport } from '../../libraries/schemas/rest-types.ts'
 import { subjectOf } from '../../libraries/schemas/subjects.ts'
@@ -30,7 +30,7 @@ const MISSES_PER_PERIOD_MAX = 20
 /** Removes any framing from Protobuf. A message itself never starts with a zero byte. */
 export function unframed(bytes: Buffer): Buffer {
   const framed = unframe(bytes, 'value', [])
-  return framed === undefined ? bytes : splitIndexes(framed.payload).bytes
+  return framed === undefined ? bytes : afterIndexes(framed.payload)
 }
 
 function unusable(name: string, error: unknown): Schema {

@@ -1,8 +1,8 @@
-/** One interface for the three formats. Nothing here generates code or performs I/O. */
+/** One interface for the three formats. Nothing here performs I/O. */
 
 import { avroProblems } from './avro/compatibility.ts'
-import { decodeAvro } from './avro/decode.ts'
-import { encodeAvro } from './avro/encode.ts'
+import { type AvroDecoder, avroDecoderOf } from './avro/decode.ts'
+import { type AvroEncoder, avroEncoderOf } from './avro/encode.ts'
 import { avroInFormOf } from './avro/history.ts'
 import { type AvroSchema, checkDefaults, parseAvro } from './avro/parse.ts'
 import { printAvro } from './avro/print.ts'
@@ -23,9 +23,9 @@ import {
   printNative,
 } from './json-text.ts'
 import { protobufProblems } from './protobuf/compatibility.ts'
-import { decodeProtobuf } from './protobuf/decode.ts'
+import { MessageDecoder } from './protobuf/decode.ts'
 import { descriptorOf } from './protobuf/descriptor.ts'
-import { encodeProtobuf } from './protobuf/encode.ts'
+import { type Encode, encoderOf } from './protobuf/encode.ts'
 import { MessageMerger } from './protobuf/history.ts'
 import { scopesOf } from './protobuf/link.ts'
 import { loadProtobuf, type ProtobufSchema, withOptionTypes } from './protobuf/load.ts'
@@ -33,7 +33,7 @@ import {
   isEntry,
   messageAt,
   messageNamed,
-  splitIndexes,
+  readIndexes,
   writeIndexes,
 } from './protobuf/message-indexes.ts'
 import { printProto } from './protobuf/print.ts'
@@ -132,6 +132,9 @@ class Avro implements ParsedSchema {
   readonly #shadowed: readonly string[]
   /** The type of the values. */
   readonly #form: AvroType
+  readonly #encoders: Partial<Record<Style, AvroEncoder>> = {}
+  /** The decoders for each writer. */
+  readonly #decoders = new WeakMap<Avro, Partial<Record<Style, AvroDecoder>>>()
 
   constructor(schema: AvroSchema, shadowed: readonly string[], form = schema.type) {
     this.#schema = schema
@@ -184,22 +187,20 @@ class Avro implements ParsedSchema {
 
   encode(output: ByteWriter, value: unknown, { style, isUnframed }: ValueOptions): void {
     const start = output.length
-    encodeAvro(output, this.#form, value, style)
+    this.#encoders[style] ??= avroEncoderOf(this.#form, style)
+    this.#encoders[style](output, value, 0)
     if (this.#schema.type.kind !== 'bytes' || isUnframed) return
     const sized = new ByteReader(Buffer.from(output.finish().subarray(start)))
     output.length = start
     output.raw(sized.take(Number(sized.zigzag())))
   }
 
-  decode(given: Buffer, writer: Avro, { style, isUnframed }: ValueOptions, start = 0): unknown {
-    const payload = given.subarray(start)
+  decode(payload: Buffer, writer: Avro, { style, isUnframed }: ValueOptions, start = 0): unknown {
     const { type } = writer.#schema
-    return decodeAvro(
-      type.kind === 'bytes' && !isUnframed ? withSize(payload) : payload,
-      type,
-      this.#schema.type,
-      style,
-    )
+    const decoders = this.#decoders.get(writer) ?? this.#decoders.getOrInsert(writer, {})
+    decoders[style] ??= avroDecoderOf(type, this.#schema.type, style)
+    if (type.kind !== 'bytes' || isUnframed) return decoders[style](payload, start)
+    return decoders[style](withSize(payload.subarray(start)), 0)
   }
 }
 
@@ -282,12 +283,32 @@ class Json implements ParsedSchema {
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true })
 
+/** What a choice of options and a message lead to, which is mostly the same for each record. */
+interface Prepared<T> {
+  readonly options: ValueOptions
+  /** The message indexes as they are written. */
+  readonly indexes: Buffer
+  readonly coder: T
+}
+
+const areAlike = (a: ValueOptions, b: ValueOptions): boolean =>
+  a.style === b.style && a.message === b.message && a.mapEntries === b.mapEntries
+
+function hasAt(bytes: Buffer, start: number, part: Buffer): boolean {
+  let at = 0
+  while (at < part.length && bytes[start + at] === part[at]) at++
+  return at === part.length
+}
+
 class Protobuf implements ParsedSchema {
   readonly format = 'PROTOBUF'
   readonly types: readonly string[]
   readonly #schema: ProtobufSchema
   /** The type of the values of each message, by its full name. */
   readonly #forms: ReadonlyMap<string, Message>
+  #lastEncoder: Prepared<Encode> | undefined
+  /** The last decoder for each writer. */
+  readonly #lastDecoders = new WeakMap<Protobuf, Prepared<MessageDecoder>>()
 
   constructor(schema: ProtobufSchema, forms?: ReadonlyMap<string, Message>) {
     const [, ...scopes] = scopesOf(schema.file, '')
@@ -298,7 +319,7 @@ class Protobuf implements ParsedSchema {
   }
 
   typeIn(payload: Buffer, mapEntries?: MapEntries): string {
-    return messageAt(this.#schema.file, splitIndexes(payload).indexes, mapEntries).fullName
+    return messageAt(this.#schema.file, readIndexes(new ByteReader(payload)), mapEntries).fullName
   }
 
   template(type: string | undefined): unknown {
@@ -338,21 +359,44 @@ class Protobuf implements ParsedSchema {
     return protobufProblems(this.#schema.file, writer.#schema.file, roles)
   }
 
-  encode(output: ByteWriter, value: unknown, { style, message, mapEntries }: ValueOptions): void {
-    const { file } = this.#schema
-    writeIndexes(output, file, message, mapEntries)
-    encodeProtobuf(output, this.#forms.get(messageNamed(file, message).fullName)!, value, style)
+  encode(output: ByteWriter, value: unknown, options: ValueOptions): void {
+    if (this.#lastEncoder === undefined || !areAlike(this.#lastEncoder.options, options)) {
+      this.#lastEncoder = this.#prepareEncoder({ ...options })
+    }
+    const { indexes, coder } = this.#lastEncoder
+    for (let at = 0; at < indexes.length; at++) output.byte(indexes[at]!)
+    coder(output, value, 0)
   }
 
-  decode(
-    given: Buffer,
+  decode(payload: Buffer, writer: Protobuf, options: ValueOptions, start = 0): unknown {
+    let last = this.#lastDecoders.get(writer)
+    if (
+      last === undefined ||
+      !areAlike(last.options, options) ||
+      !hasAt(payload, start, last.indexes)
+    ) {
+      last = this.#prepareDecoder(payload.subarray(start), writer, { ...options })
+      this.#lastDecoders.set(writer, last)
+    }
+    return last.coder.decode(payload, start + last.indexes.length, 0)
+  }
+
+  #prepareEncoder(options: ValueOptions): Prepared<Encode> {
+    const { file } = this.#schema
+    const output = new ByteWriter()
+    writeIndexes(output, file, options.message, options.mapEntries)
+    const type = this.#forms.get(messageNamed(file, options.message).fullName)!
+    return { options, indexes: output.finish(), coder: encoderOf(type, options.style) }
+  }
+
+  #prepareDecoder(
+    payload: Buffer,
     writer: Protobuf,
-    { style, message, mapEntries }: ValueOptions,
-    start = 0,
-  ): unknown {
-    const payload = given.subarray(start)
-    const { indexes, bytes } = splitIndexes(payload)
-    const written = messageAt(writer.#schema.file, indexes, mapEntries)
+    options: ValueOptions,
+  ): Prepared<MessageDecoder> {
+    const { style, message, mapEntries } = options
+    const input = new ByteReader(payload)
+    const written = messageAt(writer.#schema.file, readIndexes(input), mapEntries)
     const { fullName } = written
     const type = this.#forms.get(fullName)
     const isAny = message === undefined && style !== 'native'
@@ -366,6 +410,7 @@ class Protobuf implements ParsedSchema {
           'and the option "message" names it',
       )
     }
-    return decodeProtobuf(bytes, type, style, written)
+    const indexes = Buffer.from(payload.subarray(0, input.offset))
+    return { options, indexes, coder: MessageDecoder.of(type, style, written) }
   }
 }

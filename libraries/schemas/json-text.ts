@@ -18,7 +18,10 @@ export const isObject = (value: unknown): value is JsonObject =>
 
 /** Whether an object has its data in its properties, unlike a Set, a Date or a Promise. */
 export const isRecord = (value: unknown): value is JsonObject =>
-  isObject(value) && classOf(value) === 'Object'
+  typeof value === 'object' &&
+  value !== null &&
+  !Array.isArray(value) &&
+  (value.constructor === Object || (isObject(value) && classOf(value) === 'Object'))
 
 export const isMap = (value: unknown): value is Map<unknown, unknown> =>
   isObject(value) && classOf(value) === 'Map'

@@ -40,3 +40,29 @@ export function fieldValue(source: Readonly<Data>, name: string, laterNames: rea
 
 export const notAField = (name: string, type: string): unknown =>
   InvalidValueError.within(name, new InvalidValueError(`is not a field of ${type}`))
+
+/** The names that the value of a record or a message may have. */
+export class KnownNames {
+  readonly #names: readonly string[]
+  readonly #indexes: ReadonlyMap<string, number>
+
+  constructor(names: readonly string[]) {
+    // The keys of an object are interned, so they are compared without reading their characters.
+    this.#names = Object.keys(Object.fromEntries(names.map((name) => [name, true])))
+    this.#indexes = new Map(this.#names.map((name, at) => [name, at]))
+  }
+
+  /** Returns the first other property that is set. */
+  unknownIn(value: Readonly<Data>): string | undefined {
+    const names = this.#names
+    // Most values have their properties in the order of the schema, which spares the lookup.
+    let expected = 0
+    for (const name in value) {
+      const at =
+        expected < names.length && names[expected] === name ? expected : this.#indexes.get(name)
+      if (at !== undefined) expected = at + 1
+      else if (Object.hasOwn(value, name) && value[name] !== undefined) return name
+    }
+    return undefined
+  }
+}

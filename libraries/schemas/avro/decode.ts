@@ -1,7 +1,8 @@
-/** Decodes Avro's binary encoding, and resolves the writer's schema to the reader's. */
+/** Compiles the decoder of Avro's binary encoding, which resolves one schema to another. */
 import { isUtf8 } from 'node:buffer'
 import { ByteReader, floatIn, narrowed } from '../bytes.ts'
 import { integerOf, type JsonObject, numberOf } from '../json-text.ts'
+import { type Data, objectReader, type ReadPart } from '../objects.ts'
 import { own, put } from '../properties.ts'
 import { NESTING_MAX, type Style } from '../schema.ts'
 import { avroProblems } from './compatibility.ts'
@@ -12,6 +13,7 @@ import {
   type AvroField,
   type AvroRecord,
   type AvroType,
+  type AvroUnion,
   branchesOf,
   describe,
   isPromotable,
@@ -20,30 +22,42 @@ import {
   namesMatch,
   writerFieldOf,
 } from './types.ts'
-import { unionValue } from './unions.ts'
+import { unionValue, wrapperOf } from './unions.ts'
 
 /** Items such as nulls take no bytes, so the size of the data does not limit their number. */
 const EMPTY_ITEMS_MAX = 1_000_000
 
-/** How the fields of a writer's record become those of a reader's. */
-interface Plan {
-  readonly read: readonly { readonly from: AvroType; readonly to: readonly AvroField[] }[]
-  readonly defaulted: readonly AvroField[]
+/** How many more values the present record may have. Decoding calls no code of the program. */
+const budget = { itemsLeft: 0 }
+
+type Decode = (input: ByteReader, depth: number) => unknown
+
+/** Throws if the bytes are not a value of the writer, or the reader cannot represent that value. */
+export type AvroDecoder = (bytes: Buffer, start: number) => unknown
+
+export function avroDecoderOf(writer: AvroType, reader: AvroType, style: Style): AvroDecoder {
+  const decode = new Compiler(style).decoderOf(writer, reader)
+  return (bytes, start) => {
+    const input = new ByteReader(bytes, start)
+    budget.itemsLeft = EMPTY_ITEMS_MAX + 2 * input.leftBytes
+    const value = decode(input, 0)
+    if (input.leftBytes > 0) throw new Error(`${input.leftBytes} bytes are left over`)
+    return value
+  }
 }
 
-const plans = new WeakMap<AvroRecord, WeakMap<AvroRecord, Plan>>()
-
-/** Throws if the bytes are not a value of `writer`, or `reader` cannot represent that value. */
-export function decodeAvro(bytes: Buffer, writer: AvroType, reader: AvroType, style: Style) {
-  const input = new ByteReader(bytes)
-  const value = new Decoder(input, style).read(writer, reader, 0)
-  if (input.leftBytes > 0) throw new Error(`${input.leftBytes} bytes are left over`)
-  return value
+/** Each decoder calls this before it reads its value. */
+function enter(depth: number): void {
+  if (--budget.itemsLeft < 0 || depth > NESTING_MAX) throw limitReached()
 }
 
-function planOf(writer: AvroRecord, reader: AvroRecord): Plan {
-  const known = plans.get(writer)?.get(reader)
-  if (known !== undefined) return known
+const limitReached = () =>
+  new Error(
+    `the data has more than ${budget.itemsLeft < 0 ? `${EMPTY_ITEMS_MAX} items` : `${NESTING_MAX} levels`}`,
+  )
+
+/** Returns the fields of the reader that each field of the writer fills, and those that remain. */
+function planOf(writer: AvroRecord, reader: AvroRecord) {
   const fields = [...reader.fields.values()]
   const targets = new Map<AvroField | undefined, AvroField[]>()
   const renamed = new Set(
@@ -64,9 +78,7 @@ function planOf(writer: AvroRecord, reader: AvroRecord): Plan {
     from: one.type,
     to: targets.get(one) ?? [],
   }))
-  const plan = { read, defaulted }
-  plans.set(writer, (plans.get(writer) ?? new WeakMap()).set(reader, plan))
-  return plan
+  return { read, defaulted }
 }
 
 const isSameKind = (reader: AvroType, writer: AvroType) =>
@@ -82,20 +94,20 @@ function matchingBranchOf(choices: readonly AvroType[], writer: AvroType): AvroT
 }
 
 /** Returns the reader's type, or the branch of its union, that takes a value of `writer`. */
-function targetOf(reader: AvroType, writer: AvroType): AvroType {
+function targetOf(reader: AvroType, writer: AvroType): AvroType | undefined {
   const choices = branchesOf(reader)
-  const found =
+  return (
     choices.find((one) => one.kind === writer.kind && nameOf(one) === nameOf(writer)) ??
     matchingBranchOf(choices, writer) ??
     choices.find((one) => isPromotable(one, writer))
-  if (found !== undefined) return found
-  throw new Error(`a value of type ${describe(writer)} cannot be read as ${describe(reader)}`)
+  )
 }
 
-function choose<T>(choices: readonly T[], index: number | bigint): T {
-  const found = choices[Number(index)]
-  if (found === undefined) throw new Error(`index ${index} is not in the schema`)
-  return found
+/** Reads the index of a symbol or a branch. */
+function readIndex(input: ByteReader, count: number): number {
+  const index = input.zigzag()
+  if (typeof index === 'number' && index >= 0 && index < count) return index
+  throw new Error(`index ${index} is not in the schema`)
 }
 
 /** Represents an underlying value as its type requires. */
@@ -147,108 +159,220 @@ export function defaultValue(type: AvroType, json: unknown, style: Style, depth 
   }
 }
 
-class Decoder {
-  readonly #input: ByteReader
-  readonly #style: Style
-  #itemsLeft: number
+const readText = (input: ByteReader): string => input.text(Number(input.zigzag()))
 
-  constructor(input: ByteReader, style: Style) {
-    this.#input = input
+/** The decoders of the values that the `native` style takes as they are. */
+const PLAIN: Readonly<Partial<Record<AvroType['kind'], Decode>>> = {
+  null: (_, depth) => {
+    enter(depth)
+    return null
+  },
+  boolean: (input, depth) => {
+    enter(depth)
+    return input.byte() !== 0
+  },
+  int: readInteger,
+  long: readInteger,
+  float: (input, depth) => {
+    enter(depth)
+    return input.float()
+  },
+  double: (input, depth) => {
+    enter(depth)
+    return input.double()
+  },
+  string: (input, depth) => {
+    enter(depth)
+    return readText(input)
+  },
+}
+
+function readInteger(input: ByteReader, depth: number): number | bigint {
+  enter(depth)
+  return input.zigzag()
+}
+
+/** Schemas that cannot be resolved are an error only for the data that needs them to be. */
+function failing(message: string): Decode {
+  return (_, depth) => {
+    enter(depth)
+    throw new Error(message)
+  }
+}
+
+/** Records and branches are compiled when the data first reaches them. */
+class Compiler {
+  readonly #style: Style
+  readonly #records = new Map<AvroRecord, Map<AvroRecord, Decode>>()
+
+  constructor(style: Style) {
     this.#style = style
-    this.#itemsLeft = EMPTY_ITEMS_MAX + 2 * input.leftBytes
   }
 
-  read(writer: AvroType, wanted: AvroType, depth: number): unknown {
-    if (--this.#itemsLeft < 0) throw new Error(`the data has more than ${EMPTY_ITEMS_MAX} items`)
-    if (depth > NESTING_MAX) throw new Error(`the data has more than ${NESTING_MAX} levels`)
-    const from = writer.kind === 'union' ? choose(writer.branches, this.#input.zigzag()) : writer
-    const to = writer === wanted ? from : isSameKind(wanted, from) ? wanted : targetOf(wanted, from)
-    const value = this.#resolved(from, to, depth)
-    return wanted.kind === 'union' ? unionValue(wanted, to, value, this.#style) : value
+  decoderOf(writer: AvroType, wanted: AvroType): Decode {
+    return writer.kind === 'union'
+      ? this.#union(writer, wanted)
+      : this.#branch(writer, wanted, writer === wanted)
+  }
+
+  #union(writer: AvroUnion, wanted: AvroType): Decode {
+    const decoders = Array.from(writer.branches, (): Decode | undefined => undefined)
+    return (input, depth) => {
+      enter(depth)
+      const index = readIndex(input, decoders.length)
+      decoders[index] ??= this.#branch(writer.branches[index]!, wanted, writer === wanted)
+      // A union and its branch count as one value.
+      budget.itemsLeft++
+      return decoders[index](input, depth)
+    }
+  }
+
+  /** `from` is not a union. */
+  #branch(from: AvroType, wanted: AvroType, isOwn: boolean): Decode {
+    const to = isOwn ? from : isSameKind(wanted, from) ? wanted : targetOf(wanted, from)
+    if (to === undefined) {
+      return failing(`a value of type ${describe(from)} cannot be read as ${describe(wanted)}`)
+    }
+    const decode = this.#resolved(from, to)
+    const name = wrapperOf(wanted, to)
+    if (name === undefined) return decode
+    if (this.#style === 'native') return objectReader([{ name, isOptional: false, read: decode }])
+    return (input, depth) => unionValue(wanted as AvroUnion, to, decode(input, depth), 'json')
   }
 
   /** Neither type is a union. */
-  #resolved(writer: AvroType, reader: AvroType, depth: number): unknown {
+  #resolved(writer: AvroType, reader: AvroType): Decode {
     switch (writer.kind) {
       case 'record':
-        return this.#record(planOf(writer, reader as AvroRecord), depth + 1)
-      case 'enum':
-        return symbolOf(choose(writer.symbols, this.#input.zigzag()), reader as AvroEnum)
+        return this.#record(writer, reader as AvroRecord)
+      case 'enum': {
+        const { symbols } = writer
+        return (input, depth) => {
+          enter(depth)
+          const symbol = symbols[readIndex(input, symbols.length)]!
+          return writer === reader ? symbol : symbolOf(symbol, reader as AvroEnum)
+        }
+      }
       case 'array':
+        return arrayDecoder(this.decoderOf(writer.items, (reader as typeof writer).items))
       case 'map':
-        return this.#collection(writer, (reader as typeof writer).items, depth + 1)
-      default: {
-        // Only the writer knows the unit of a time or the scale of a decimal.
-        const ours = logicalTypeOf(reader)
-        const theirs = ours && (logicalTypeOf(writer) ?? ours)
-        // Avro promotes between strings and bytes, but the bytes of a decimal are not its digits.
-        const hasString = writer.kind === 'string' || reader.kind === 'string'
-        if (hasString && (ours ?? logicalTypeOf(writer)) !== undefined) {
-          throw new Error('a decimal and a string cannot be read as each other')
-        }
-        const value = this.#scalar(writer)
-        if (ours?.unitNanos === undefined) {
-          const found = presented(reader, value, this.#style, theirs)
-          return ours?.scale === theirs?.scale ? found : inScaleOf(ours!, found)
-        }
-        return presented(reader, inUnitOf(ours, theirs!, value as number | bigint), this.#style)
-      }
-    }
-  }
-
-  #scalar(type: AvroType): unknown {
-    const input = this.#input
-    switch (type.kind) {
-      case 'boolean':
-        return input.byte() !== 0
-      case 'int':
-      case 'long':
-        return input.zigzag()
-      case 'float':
-        return input.float()
-      case 'double':
-        return input.double()
-      case 'string':
-        return input.text(Number(input.zigzag()))
-      case 'bytes':
-        return input.take(Number(input.zigzag()))
-      case 'fixed':
-        return input.take(type.size)
+        return mapDecoder(this.decoderOf(writer.items, (reader as typeof writer).items))
       default:
-        return null
+        return scalarDecoder(writer, reader, this.#style)
     }
   }
 
-  #record({ read, defaulted }: Plan, depth: number): object {
-    const record: Record<string, unknown> = {}
-    for (const { from, to } of read) {
-      const start = this.#input.offset
-      if (to.length === 0) this.read(from, from, depth)
-      for (const field of to) {
-        this.#input.offset = start
-        put(record, field.name, this.read(from, field.type, depth))
-      }
-    }
-    for (const field of defaulted) {
-      put(record, field.name, defaultValue(field.type, field.default, this.#style))
-    }
-    return record
+  #record(writer: AvroRecord, reader: AvroRecord): Decode {
+    return this.#records
+      .getOrInsertComputed(writer, () => new Map())
+      .getOrInsertComputed(reader, () => {
+        let readFields: Decode | undefined
+        return (input, depth) => {
+          enter(depth)
+          readFields ??= objectReader(this.#partsOf(writer, reader))
+          return readFields(input, depth + 1)
+        }
+      })
   }
 
-  #collection(writer: AvroType & { items: AvroType }, reader: AvroType, depth: number): object {
-    const input = this.#input
+  #partsOf(writer: AvroRecord, reader: AvroRecord): ReadPart[] {
+    const { read, defaulted } = planOf(writer, reader)
+    const parts = read.flatMap(({ from, to }): ReadPart[] => {
+      if (to.length === 0)
+        return [{ name: undefined, isOptional: false, read: this.decoderOf(from, from) }]
+      return to.map(({ name, type }, at) => {
+        const decode = this.decoderOf(from, type)
+        return { name, isOptional: false, read: at === to.length - 1 ? decode : peeking(decode) }
+      })
+    })
+    const defaults = defaulted.map((field) => ({
+      name: field.name,
+      isOptional: false,
+      read: defaultSource(field, this.#style),
+    }))
+    return [...parts, ...defaults]
+  }
+}
+
+/** Returns a function that returns the default of a field. No two results share an object. */
+function defaultSource({ type, default: json }: AvroField, style: Style): () => unknown {
+  let known: unknown
+  return () => {
+    if (known !== undefined) return known
+    const value = defaultValue(type, json, style)
+    if (typeof value !== 'object' || value === null) known = value
+    return value
+  }
+}
+
+/** Leaves the bytes for another field of the reader. */
+const peeking =
+  (decode: Decode): Decode =>
+  (input, depth) => {
+    const start = input.offset
+    const value = decode(input, depth)
+    input.offset = start
+    return value
+  }
+
+/** Returns the number of items in the next block of an array or a map. */
+function readCount(input: ByteReader): number {
+  const count = Number(input.zigzag())
+  // A negative count is followed by the size of the block.
+  if (count < 0) input.zigzag()
+  return Math.abs(count)
+}
+
+const arrayDecoder =
+  (decode: Decode): Decode =>
+  (input, depth) => {
+    enter(depth)
     const items: unknown[] = []
-    const entries: Record<string, unknown> = {}
-    for (let count = Number(input.zigzag()); count !== 0; count = Number(input.zigzag())) {
-      // A negative count is followed by the size of the block.
-      if (count < 0) input.zigzag()
-      for (let left = Math.abs(count); left > 0; left--) {
-        if (writer.kind === 'array') items.push(this.read(writer.items, reader, depth))
-        else
-          put(entries, input.text(Number(input.zigzag())), this.read(writer.items, reader, depth))
-      }
+    for (let left = readCount(input); left > 0; left = left === 1 ? readCount(input) : left - 1) {
+      items.push(decode(input, depth + 1))
     }
-    return writer.kind === 'array' ? items : entries
+    return items
+  }
+
+const mapDecoder =
+  (decode: Decode): Decode =>
+  (input, depth) => {
+    enter(depth)
+    const entries: Data = {}
+    for (let left = readCount(input); left > 0; left = left === 1 ? readCount(input) : left - 1) {
+      put(entries, readText(input), decode(input, depth + 1))
+    }
+    return entries
+  }
+
+function scalarDecoder(writer: AvroType, reader: AvroType, style: Style): Decode {
+  // Only the writer knows the unit of a time or the scale of a decimal.
+  const ours = logicalTypeOf(reader)
+  const theirs = ours && (logicalTypeOf(writer) ?? ours)
+  // Avro promotes between strings and bytes, but the bytes of a decimal are not its digits.
+  const hasString = writer.kind === 'string' || reader.kind === 'string'
+  if (hasString && (ours ?? logicalTypeOf(writer)) !== undefined) {
+    return failing('a decimal and a string cannot be read as each other')
+  }
+  const plain = PLAIN[writer.kind]
+  const isShown = style === 'json' && (reader.kind === 'float' || reader.kind === 'double')
+  if (plain !== undefined && plain === PLAIN[reader.kind] && ours === undefined && !isShown)
+    return plain
+  const decode: Decode =
+    plain ??
+    ((input, depth) => {
+      enter(depth)
+      return input.take(writer.kind === 'fixed' ? writer.size : Number(input.zigzag()))
+    })
+  if (ours?.unitNanos !== undefined) {
+    return (input, depth) => {
+      const count = inUnitOf(ours, theirs!, decode(input, depth) as number | bigint)
+      return presented(reader, count, style, ours)
+    }
+  }
+  return (input, depth) => {
+    const found = presented(reader, decode(input, depth), style, theirs)
+    return ours?.scale === theirs?.scale ? found : inScaleOf(ours!, found)
   }
 }
 

@@ -1,4 +1,4 @@
-/** Encodes a value in Avro's binary encoding. */
+/** Compiles the encoder of Avro's binary encoding. */
 import { isUtf8 } from 'node:buffer'
 import { isDeepStrictEqual } from 'node:util'
 import {
@@ -18,7 +18,8 @@ import {
   parseJson,
   printJson,
 } from '../json-text.ts'
-import { fieldValue, notAField, own } from '../properties.ts'
+import { objectWriter, type WritePart, writeItems } from '../objects.ts'
+import { fieldValue, KnownNames, notAField } from '../properties.ts'
 import { InvalidValueError, mismatch, NESTING_MAX, type Style } from '../schema.ts'
 import { isDate } from '../times.ts'
 import { defaultValue } from './decode.ts'
@@ -36,21 +37,32 @@ import {
 import { areConfusable, wrapperOf } from './unions.ts'
 
 /** Throws InvalidValueError. */
-export function encodeAvro(output: ByteWriter, type: AvroType, value: unknown, style: Style): void {
-  new Encoder(output, style).write(type, value, 0)
+export type AvroEncoder = (output: ByteWriter, value: unknown, depth: number) => void
+
+export const avroEncoderOf = (type: AvroType, style: Style): AvroEncoder =>
+  new Compiler(style).encoderOf(type)
+
+/** The kinds of value among which `mayHold` distinguishes. */
+const [NULL, BOOLEAN, STRING, ARRAY, RECORD, MAP, OTHER] = [0, 1, 2, 3, 4, 5, 6]
+
+function kindOf(value: unknown): number {
+  if (value === null) return NULL
+  if (typeof value === 'string') return STRING
+  if (typeof value !== 'object') return typeof value === 'boolean' ? BOOLEAN : OTHER
+  return Array.isArray(value) ? ARRAY : isRecord(value) ? RECORD : isMap(value) ? MAP : OTHER
 }
 
 /** A quick test that spares most unions the cost of a failed attempt. */
-function mayHold(type: AvroType, value: unknown, style: Style): boolean {
-  if (value === null || type.kind === 'null') return value === null && type.kind === 'null'
-  if (type.form !== undefined && mayHold(type.form, value, style)) return true
-  if (type.kind === 'record') return isRecord(value)
-  if (type.kind === 'map') return isRecord(value) || isMap(value)
-  if (type.kind === 'array') return Array.isArray(value)
-  if (type.kind === 'boolean') return typeof value === 'boolean'
-  if (type.kind === 'string' || type.kind === 'enum') return typeof value === 'string'
-  if (isRecord(value) || Array.isArray(value)) return false
-  return typeof value !== 'string' || style === 'json' || logicalTypeOf(type) !== undefined
+function mayHold(type: AvroType, kind: number, style: Style): boolean {
+  if (kind === NULL || type.kind === 'null') return kind === NULL && type.kind === 'null'
+  if (type.form !== undefined && mayHold(type.form, kind, style)) return true
+  if (type.kind === 'record') return kind === RECORD
+  if (type.kind === 'map') return kind === RECORD || kind === MAP
+  if (type.kind === 'array') return kind === ARRAY
+  if (type.kind === 'boolean') return kind === BOOLEAN
+  if (type.kind === 'string' || type.kind === 'enum') return kind === STRING
+  if (kind === RECORD || kind === ARRAY) return false
+  return kind !== STRING || style === 'json' || logicalTypeOf(type) !== undefined
 }
 
 /** Whether a type would round an exact integer, or store a number above 2^53 as an exact one. */
@@ -101,173 +113,284 @@ function fromForm(type: AvroType, form: AvroType, value: unknown): unknown {
   throw new InvalidValueError(`is more precise than ${type.properties['logicalType']}`)
 }
 
-class Encoder {
-  readonly #output: ByteWriter
-  readonly #style: Style
+/** Each encoder calls this before it looks at its value. */
+function enter(depth: number): void {
+  if (depth > NESTING_MAX) throw new InvalidValueError(`has more than ${NESTING_MAX} levels`)
+}
 
-  constructor(output: ByteWriter, style: Style) {
-    this.#output = output
-    this.#style = style
-  }
+function writeText(output: ByteWriter, value: unknown): void {
+  const start = output.beginSized()
+  output.text(expectText(value))
+  output.endSized(start, 2)
+}
 
-  write(type: AvroType, value: unknown, depth: number): void {
-    if (depth > NESTING_MAX) throw new InvalidValueError(`has more than ${NESTING_MAX} levels`)
-    if (type.kind === 'union') this.#union(type, value, depth)
-    else if (type.kind === 'record') this.#record(type, value, depth + 1)
-    else if (type.kind === 'array') this.#array(type.items, value, depth + 1)
-    else if (type.kind === 'map') this.#map(type.items, value, depth + 1)
-    else {
-      const own = type.form === undefined ? value : fromForm(type, type.form, value)
-      this.#scalar(type, logicalTypeOf(type)?.encode(own) ?? own)
-    }
-  }
-
-  #scalar(type: AvroType, value: unknown): void {
-    const output = this.#output
-    switch (type.kind) {
-      case 'null':
+/** Returns the encoder of a type without its logical type. */
+function scalarEncoder(type: AvroType, style: Style): AvroEncoder {
+  switch (type.kind) {
+    case 'null':
+      return (_, value, depth) => {
+        enter(depth)
         if (value !== null) throw mismatch('null', value)
-        break
-      case 'boolean':
+      }
+    case 'boolean':
+      return (output, value, depth) => {
+        enter(depth)
         if (typeof value !== 'boolean') throw mismatch('true or false', value)
-        output.byte(Number(value))
-        break
-      case 'int':
-      case 'long':
-        output.zigzag(expectInteger(value, type.kind === 'int' ? 32 : 64))
-        break
-      case 'float':
-      case 'double':
-        output[type.kind](expectFloat(value, type.kind, this.#style))
-        break
-      case 'string':
-        this.#text(value)
-        break
-      case 'enum': {
+        output.byte(value ? 1 : 0)
+      }
+    case 'int':
+    case 'long': {
+      const bits = type.kind === 'int' ? 32 : 64
+      return (output, value, depth) => {
+        enter(depth)
+        output.zigzag(expectInteger(value, bits))
+      }
+    }
+    case 'float':
+      return (output, value, depth) => {
+        enter(depth)
+        output.float(expectFloat(value, 'float', style))
+      }
+    case 'double':
+      return (output, value, depth) => {
+        enter(depth)
+        output.double(expectFloat(value, 'double', style))
+      }
+    case 'string':
+      return (output, value, depth) => {
+        enter(depth)
+        writeText(output, value)
+      }
+    case 'enum':
+      return (output, value, depth) => {
+        enter(depth)
         const index = type.indexes.get(value as string)
         if (index === undefined) throw mismatch(`one of ${type.symbols.slice(0, 20)}`, value)
         output.zigzag(index)
-        break
       }
-      default: {
-        const bytes = expectBytes(value, this.#style)
+    default:
+      return (output, value, depth) => {
+        enter(depth)
+        const bytes = expectBytes(value, style)
         if (type.kind !== 'fixed') output.zigzag(bytes.length)
         else if (bytes.length !== type.size) {
           throw new InvalidValueError(`must have ${type.size} bytes, not ${bytes.length}`)
         }
         output.raw(bytes)
       }
-    }
   }
+}
 
-  #text(value: unknown): void {
-    const start = this.#output.beginSized()
-    this.#output.text(expectText(value))
-    this.#output.endSized(start, 2)
-  }
-
-  #within(step: string | number, type: AvroType, value: unknown, depth: number): void {
-    try {
-      this.write(type, value, depth)
-    } catch (error) {
-      throw InvalidValueError.within(step, error)
-    }
-  }
-
-  #record(type: AvroRecord, value: unknown, depth: number): void {
-    if (!isRecord(value)) throw mismatch(`a record ${type.name}`, value)
-    for (const name of Object.keys(value)) {
-      if (type.fields.has(name) || value[name] === undefined) continue
-      const isLater = ({ history }: AvroField) => history?.laterNames.includes(name)
-      if (![...type.fields.values()].some(isLater)) throw notAField(name, type.name)
-    }
-    for (const field of type.fields.values()) {
-      const { name, history } = field
-      const given = history ? fieldValue(value, name, history.laterNames) : own(value, name)
-      const declared = history ? history.declared : field
-      if (declared === undefined) {
-        // A reader restores the default of a field that this version lacks.
-        if (given === undefined || isDeepStrictEqual(given, this.#default(defaultedOf(field))))
-          continue
-        throw notAField(name, type.name)
-      }
-      const defaulted =
-        given === undefined && !history?.isNullIfOmitted ? defaultedOf(field) : undefined
-      if (defaulted === undefined) this.#within(name, field.type, given, depth)
-      else if (isDeepStrictEqual(defaulted.default, declared.default)) {
-        this.#within(name, declared.type, this.#default(declared), depth)
-      } else this.#within(name, field.type, this.#default(defaulted), depth)
-    }
-  }
-
-  #default(field: AvroField | undefined): unknown {
-    const value = field && defaultValue(field.type, field.default, this.#style)
-    return this.#style === 'native' ? value : parseJson(printJson(value))
-  }
-
-  #array(items: AvroType, value: unknown, depth: number): void {
+const arrayEncoder =
+  (encode: AvroEncoder): AvroEncoder =>
+  (output, value, depth) => {
+    enter(depth)
     if (!Array.isArray(value)) throw mismatch('an array', value)
-    if (value.length > 0) this.#output.zigzag(value.length)
-    for (let at = 0; at < value.length; at++) this.#within(at, items, value[at], depth)
-    this.#output.byte(0)
+    if (value.length > 0) output.zigzag(value.length)
+    writeItems(output, value, depth + 1, encode)
+    output.byte(0)
   }
 
-  #map(items: AvroType, value: unknown, depth: number): void {
-    if (!isMap(value) && !isRecord(value)) throw mismatch('an object', value)
-    const entries = isMap(value) ? [...value] : Object.entries(value)
-    if (entries.length > 0) this.#output.zigzag(entries.length)
-    for (const [key, one] of entries) {
-      this.#text(key)
-      this.#within(key as string, items, one, depth)
+const mapEncoder =
+  (encode: AvroEncoder): AvroEncoder =>
+  (output, value, depth) => {
+    enter(depth)
+    const isPlain = isRecord(value)
+    if (!isPlain && !isMap(value)) throw mismatch('an object', value)
+    const keys = isPlain ? Object.keys(value) : [...value.keys()]
+    if (keys.length > 0) output.zigzag(keys.length)
+    for (const key of keys) {
+      writeText(output, key)
+      try {
+        encode(output, isPlain ? value[key as string] : value.get(key), depth + 1)
+      } catch (error) {
+        throw InvalidValueError.within(key as string, error)
+      }
     }
-    this.#output.byte(0)
+    output.byte(0)
   }
 
-  /** A value selects its branch by its shape, or by name as in Avro's JSON: `{"long": 1}`. */
-  #union(union: AvroUnion, given: unknown, depth: number): void {
-    const { branches } = union
-    const declared = union.history?.declared ?? union
-    const ownCount = branchesOf(declared).length
+/** The fields of a record are compiled when the first value reaches it. */
+class Compiler {
+  readonly #style: Style
+  readonly #records = new Map<AvroRecord, AvroEncoder>()
+
+  constructor(style: Style) {
+    this.#style = style
+  }
+
+  encoderOf(type: AvroType): AvroEncoder {
+    if (type.kind === 'union') return unionEncoder(type, this.#style, (one) => this.encoderOf(one))
+    if (type.kind === 'record')
+      return this.#records.getOrInsertComputed(type, () => this.#record(type))
+    if (type.kind === 'array') return arrayEncoder(this.encoderOf(type.items))
+    if (type.kind === 'map') return mapEncoder(this.encoderOf(type.items))
+    const encode = scalarEncoder(type, this.#style)
+    const { form } = type
+    const logical = logicalTypeOf(type)
+    if (form === undefined && logical === undefined) return encode
+    return (output, value, depth) => {
+      enter(depth)
+      const own = form === undefined ? value : fromForm(type, form, value)
+      encode(output, logical?.encode(own) ?? own, depth)
+    }
+  }
+
+  #record(type: AvroRecord): AvroEncoder {
+    const fields = [...type.fields.values()]
+    const known = new KnownNames(
+      fields.flatMap(({ name, history }) => [name, ...(history?.laterNames ?? [])]),
+    )
+    let writeFields: AvroEncoder | undefined
+    return (output, value, depth) => {
+      enter(depth)
+      if (!isRecord(value)) throw mismatch(`a record ${type.name}`, value)
+      const unknown = known.unknownIn(value)
+      if (unknown !== undefined) throw notAField(unknown, type.name)
+      writeFields ??= objectWriter(fields.map((field) => this.#partOf(type, field)))
+      writeFields(output, value, depth + 1)
+    }
+  }
+
+  #partOf(record: AvroRecord, field: AvroField): WritePart<void> {
+    const { name, history } = field
+    const get = history?.laterNames.length
+      ? (value: JsonObject) => fieldValue(value, name, history.laterNames)
+      : undefined
+    return { name, get, write: this.#field(record, field) }
+  }
+
+  #field(record: AvroRecord, field: AvroField): AvroEncoder {
+    const declared = field.history ? field.history.declared : field
+    const defaulted = defaultedOf(field)
+    if (declared === undefined) {
+      const restored = this.#defaultOf(defaulted)
+      return (_, value) => {
+        // A reader restores the default of a field that this version lacks.
+        if (value === undefined || isDeepStrictEqual(value, restored())) return
+        throw new InvalidValueError(`is not a field of ${record.name}`)
+      }
+    }
+    const encode = this.encoderOf(field.type)
+    if (defaulted === undefined || field.history?.isNullIfOmitted) return encode
+    const isOwn = isDeepStrictEqual(defaulted.default, declared.default)
+    const fallback = this.#defaultOf(isOwn ? declared : defaulted)
+    const encodeDefault = isOwn && declared !== field ? this.encoderOf(declared.type) : encode
+    return (output, value, depth) => {
+      if (value === undefined) encodeDefault(output, fallback(), depth)
+      else encode(output, value, depth)
+    }
+  }
+
+  /** An invalid default is an error only for a value that needs it. */
+  #defaultOf(field: AvroField | undefined): () => unknown {
+    let known: unknown
+    return () => {
+      if (known !== undefined) return known
+      const value = field && defaultValue(field.type, field.default, this.#style)
+      known = this.#style === 'native' ? value : parseJson(printJson(value))
+      return known
+    }
+  }
+}
+
+interface Branch {
+  readonly type: AvroType
+  readonly index: number
+  readonly wrapper: string | undefined
+  /** A bare value belongs to a branch whose values are bare, even if a later one could hold it. */
+  readonly rank: number
+  readonly encode: AvroEncoder
+}
+
+/** Returns the name of an object's property if it has exactly one. */
+function onlyNameOf(value: JsonObject): string | undefined {
+  const names = Object.keys(value)
+  return names.length === 1 ? names[0] : undefined
+}
+
+/** A value selects its branch by its shape, or by name as in Avro's JSON: `{"long": 1}`. */
+function unionEncoder(
+  union: AvroUnion,
+  style: Style,
+  encoderOf: (type: AvroType) => AvroEncoder,
+): AvroEncoder {
+  const declared = union.history?.declared ?? union
+  const hasIndex = declared.kind === 'union'
+  const ownCount = branchesOf(declared).length
+  const byName = new Map<string | undefined, Branch>()
+  const branches = union.branches.map((type, index) => {
+    const wrapper = wrapperOf(union, type)
+    const rank = wrapper === undefined ? Number(index >= ownCount) : 2
+    const branch: Branch = { type, index, wrapper, rank, encode: encoderOf(type) }
+    for (const name of [wrapper ?? nameOf(type), nameOf(type)]) byName.getOrInsert(name, branch)
+    return branch
+  })
+  branches.sort((a, b) => a.rank - b.rank)
+  const byKind = Array.from({ length: OTHER + 1 }, (_, kind) =>
+    branches.filter(({ type }) => mayHold(type, kind, style)),
+  )
+  const write = (output: ByteWriter, branch: Branch, value: unknown, depth: number) => {
+    if (hasIndex) output.zigzag(branch.index)
+    branch.encode(output, value, depth)
+  }
+
+  /** Tries the branch that wraps the value, then the choices, and then a bare named branch. */
+  const search = (output: ByteWriter, given: unknown, depth: number, kind: number) => {
     const value = given ?? null
-    // A bare value belongs to a branch whose values are bare, even if a later branch could hold it.
-    const rankOf = (branch: AvroType) =>
-      wrapperOf(union, branch) !== undefined ? 2 : Number(branches.indexOf(branch) >= ownCount)
-    const choices = branches
-      .filter((branch) => mayHold(branch, value, this.#style))
-      .sort((a, b) => rankOf(a) - rankOf(b) || costOf(a, value) - costOf(b, value))
-      .map((branch): [AvroType, unknown] => [branch, value])
-    const names = isRecord(value) ? Object.keys(value) : []
-    const isNamed = (one: AvroType) => [wrapperOf(union, one), nameOf(one)].includes(names[0])
-    const named = names.length === 1 && branches.find(isNamed)
-    if (named) {
-      const choice: [AvroType, unknown] = [named, (value as JsonObject)[names[0]!]]
-      choices[wrapperOf(union, named) === undefined ? 'push' : 'unshift'](choice)
-    }
-    const output = this.#output
+    const name = kind === RECORD ? onlyNameOf(value as JsonObject) : undefined
+    const named = name === undefined ? undefined : byName.get(name)
+    const choices =
+      kind === STRING || kind === OTHER
+        ? byKind[kind]!.toSorted(
+            (a, b) => a.rank - b.rank || costOf(a.type, value) - costOf(b.type, value),
+          )
+        : byKind[kind]!
+    const first = named?.wrapper === undefined ? 0 : -1
+    const end = first + choices.length + (named === undefined ? 0 : 1)
     let failure: unknown
     let chosen: AvroType | undefined
-    for (const [branch, one] of choices) {
-      if (chosen !== undefined && (!areConfusable(chosen, branch) || mayRound(branch, one)))
+    for (let at = first; at < end; at++) {
+      const isNamed = at < 0 || at === choices.length
+      const branch = isNamed ? named! : choices[at]!
+      const one = isNamed ? (value as JsonObject)[name!] : value
+      if (
+        chosen !== undefined &&
+        (!areConfusable(chosen, branch.type) || mayRound(branch.type, one))
+      )
         continue
-      const end = output.length
+      const start = output.length
       try {
-        if (declared.kind === 'union') output.zigzag(branches.indexOf(branch))
-        this.write(branch, one, depth)
+        write(output, branch, one, depth)
       } catch (error) {
         if (!(error instanceof InvalidValueError)) throw error
-        if (failure === undefined || (branch === named && one !== value)) failure = error
-        output.length = end
+        if (failure === undefined || (isNamed && one !== value)) failure = error
+        output.length = start
         continue
       }
-      if (branches.indexOf(branch) >= ownCount) throw mismatch(`of type ${describe(declared)}`, one)
-      if (wrapperOf(union, branch) === undefined || !Object.is(one, value)) return
+      if (branch.index >= ownCount) throw mismatch(`of type ${describe(declared)}`, one)
+      if (branch.wrapper === undefined || !Object.is(one, value)) return
       if (chosen !== undefined) {
-        const [first, second] = [nameOf(chosen), nameOf(branch)]
-        const advice = `name its branch, as in {"${second}": VALUE}`
-        throw new InvalidValueError(`fits both ${first} and ${second}; ${advice}`)
+        const other = nameOf(branch.type)
+        const advice = `name its branch, as in {"${other}": VALUE}`
+        throw new InvalidValueError(`fits both ${nameOf(chosen)} and ${other}; ${advice}`)
       }
-      chosen = branch
+      chosen = branch.type
     }
     if (chosen === undefined) throw failure ?? mismatch(`one of ${describe(union)}`, given)
+  }
+
+  // Most unions have only one branch for a kind of value. An object may also name a branch.
+  const certain = byKind.map(([only, other], kind) =>
+    other === undefined && kind !== RECORD && only !== undefined && only.index < ownCount
+      ? only
+      : undefined,
+  )
+  return (output, given, depth) => {
+    enter(depth)
+    const kind = kindOf(given ?? null)
+    const branch = certain[kind]
+    if (branch === undefined) search(output, given, depth, kind)
+    else write(output, branch, given ?? null, depth)
   }
 }

@@ -1,9 +1,9 @@
 /** Decides whether one Protobuf schema can read the data of another. Fields match by number. */
 import { PairMemo, PROBLEMS_MAX } from '../pair-memo.ts'
 import type { Incompatibility, Roles } from '../schema.ts'
-import { fieldOf } from './decode.ts'
 import {
   type Field,
+  fieldOf,
   isDelimited,
   isRequired,
   type Message,

@@ -1,131 +1,221 @@
-/** Decodes Protobuf, with a schema or by field numbers. */
-import { isUtf8 } from 'node:buffer'
-import { ByteReader, bytesIn, floatIn, narrowed } from '../bytes.ts'
+/**
+ * Compiles the decoder of a Protobuf message, for one version of its writer.
+ *
+ * Fields may come in any order and may repeat, so a message is decoded in two passes. The first
+ * checks the tags, and notes where the values of each field are. The second converts the values in
+ * the order of the schema.
+ */
+import { ByteReader, floatIn, narrowed } from '../bytes.ts'
+import { type Data, objectReader, type ReadObject, type ReadPart } from '../objects.ts'
 import { hide, put } from '../properties.ts'
 import type { Style } from '../schema.ts'
 import { Typed } from '../typed.ts'
-import { isStructPart, toStandardJson } from './standard-json.ts'
+import { hasSpecialForm, isStructPart, toStandardJson } from './standard-json.ts'
 import {
   camelCase,
-  FIELD_NUMBER_MAX,
-  FIXED_32,
-  FIXED_64,
   type Field,
-  GROUP_END,
+  fieldOf,
   GROUP_START,
   hasPresence,
   integerToken,
+  isInteger,
   type Message,
   optionOf,
-  SCALARS,
   SIZED,
   unquoted,
-  VARINT,
 } from './types.ts'
+import {
+  DEPTH_MAX,
+  type Fit,
+  fitOf,
+  isPackedAs,
+  readTag,
+  scalarOf,
+  scalarReaderOf,
+  skipGroup,
+  skipValue,
+  wireFieldsOf,
+  wireTypeOf,
+} from './wire.ts'
 
-/** The limit of Google's libraries. */
-export const DEPTH_MAX = 100
 const JSON_VALUE = 'google.protobuf.Value'
-const UNKNOWN_DEPTH_MAX = 32
+const NOTHING = Buffer.alloc(0)
+const ZEROS = Buffer.alloc(8)
+/** Fields with lower numbers are found in an array. */
+const LOW_NUMBERS = 64
 
-/** A field as it is on the wire. A value that is not a varint is its bytes. */
-export interface WireField {
-  readonly number: number
-  readonly wireType: number
-  readonly value: number | bigint | Buffer
+/**
+ * The notes of the first pass, in a stack that has a frame for each open message. A frame begins
+ * with the first and the last mark of each field, and the member that is set in each oneof. Its
+ * marks follow. A mark has the start and the end of a value, and the next mark of its field or 0.
+ * Decoding calls no code of the program, so all decoders can share the stack.
+ */
+const INITIAL_NOTES = new Int32Array(8192)
+const stack = { notes: INITIAL_NOTES, top: 0 }
+const [START, END, NEXT, MARK_SIZE] = [0, 1, 2, 3]
+
+function reserve(count: number): number {
+  const at = stack.top
+  stack.top = at + count
+  if (stack.top > stack.notes.length) {
+    const larger = new Int32Array(2 * stack.top)
+    larger.set(stack.notes)
+    stack.notes = larger
+  }
+  return at
 }
 
-export function wireFieldsOf(bytes: Buffer): WireField[] {
-  const input = new ByteReader(bytes)
-  const fields: WireField[] = []
-  /** The tag of the group that is being skipped, and the start of its contents. */
-  let group: { number: number; start: number } | undefined
-  for (let depth = 0; input.leftBytes > 0 || depth > 0;) {
-    const before = bytes.length - input.leftBytes
-    const tag = Number(input.varint())
-    const [number, wireType] = [Math.floor(tag / 8), tag % 8]
-    if (number < 1 || number > FIELD_NUMBER_MAX) throw new Error(`${number} is not a field number`)
-    if (wireType === GROUP_START) {
-      if (depth++ === 0) group = { number, start: bytes.length - input.leftBytes }
-    } else if (wireType === GROUP_END && depth > 0) {
-      const value = bytes.subarray(group!.start, before)
-      if (--depth === 0) fields.push({ number: group!.number, wireType: GROUP_START, value })
-    } else {
-      const value = wireValue(input, wireType)
-      if (depth === 0) fields.push({ number, wireType, value })
+/** `head` is the place of the field's first mark, and that of its last mark follows. */
+function addMark(head: number, start: number, end: number): void {
+  const mark = reserve(MARK_SIZE)
+  const { notes } = stack
+  notes[mark + START] = start
+  notes[mark + END] = end
+  notes[mark + NEXT] = 0
+  notes[notes[head] === 0 ? head : notes[head + 1]! + NEXT] = mark
+  notes[head + 1] = mark
+}
+
+/** Limits the input to the value of a mark. */
+function focus(input: ByteReader, mark: number): ByteReader {
+  input.offset = stack.notes[mark + START]!
+  input.end = stack.notes[mark + END]!
+  return input
+}
+
+function marksFrom(first: number): number[] {
+  const marks: number[] = []
+  for (let mark = first; mark !== 0; mark = stack.notes[mark + NEXT]!) marks.push(mark)
+  return marks
+}
+
+/** The places of a field in a frame. */
+interface Slot {
+  readonly field: Field
+  readonly wireType: number
+  readonly head: number
+  /** This is 0 for a field outside a oneof. */
+  readonly oneof: number
+}
+
+export class MessageDecoder {
+  static readonly #known = {
+    native: new WeakMap<Message, WeakMap<Message, MessageDecoder>>(),
+    json: new WeakMap<Message, WeakMap<Message, MessageDecoder>>(),
+  }
+
+  readonly #slots = new Map<number, Slot>()
+  readonly #lowSlots: (Slot | undefined)[] = []
+  readonly #headerSize: number
+  readonly #build: ReadObject
+
+  /** `writer` is the version of the message with which the bytes were written. */
+  static of(message: Message, style: Style, writer: Message): MessageDecoder {
+    return MessageDecoder.#known[style]
+      .getOrInsertComputed(message, () => new WeakMap())
+      .getOrInsertComputed(writer, () => new MessageDecoder(message, style, writer))
+  }
+
+  private constructor(message: Message, style: Style, writer: Message) {
+    const fields = [...message.fields, ...((style === 'json' && message.added) || [])]
+    const oneofs = new Map<string, number>()
+    const placeOf = (oneof: string) => oneofs.getOrInsert(oneof, 2 * fields.length + oneofs.size)
+    const parts = fields.map((field, at) => {
+      const oneof = field.oneof === undefined ? 0 : placeOf(field.oneof)
+      this.#slots.getOrInsert(field.number, {
+        field,
+        wireType: wireTypeOf(field),
+        head: 2 * at,
+        oneof,
+      })
+      const written = (writer !== message && fieldOf(writer, field.number)) || field
+      return partOf(message, field, written, style, 2 * at)
+    })
+    for (let number = 0; number < LOW_NUMBERS; number++)
+      this.#lowSlots.push(this.#slots.get(number))
+    this.#headerSize = 2 * fields.length + oneofs.size
+    this.#build = objectReader(parts)
+  }
+
+  /** Skips unknown fields. An absent field is left out if it has presence, and is zero otherwise. */
+  decode(bytes: Buffer, start: number, depth: number): Data {
+    const { top } = stack
+    try {
+      return this.read(new ByteReader(bytes, start), depth)
+    } finally {
+      stack.top = top
+      if (top === 0) stack.notes = INITIAL_NOTES
     }
   }
-  return fields
-}
 
-function wireValue(input: ByteReader, wireType: number): WireField['value'] {
-  if (wireType === VARINT) return input.varint()
-  if (wireType === SIZED) return input.take(Number(input.varint()))
-  if (wireType === FIXED_32 || wireType === FIXED_64)
-    return input.take(wireType === FIXED_32 ? 4 : 8)
-  throw new Error(`wire type ${wireType} is not valid here`)
-}
-
-export function wireTypeOf({ type, target }: Field): number {
-  return SCALARS.get(type)?.wireType ?? (target!.kind === 'enum' ? VARINT : SIZED)
-}
-
-/** Returns the values that one occurrence of a field holds, which are several if it is packed. */
-export function valuesIn(field: Field, { wireType, value }: WireField): WireField['value'][] {
-  const expected = wireTypeOf(field)
-  if (wireType === expected) return [value]
-  if (wireType === GROUP_START && field.target?.kind === 'message') return [value]
-  if (wireType !== SIZED || field.label !== 'repeated') {
-    throw new Error(`the field ${field.name} has wire type ${wireType} instead of ${expected}`)
+  /** Reads what is left of the input. It must be called from within `decode`. */
+  read(input: ByteReader, depth: number): Data {
+    if (depth > DEPTH_MAX) throw new Error(`the data has more than ${DEPTH_MAX} levels`)
+    const frame = reserve(this.#headerSize)
+    const { notes, top } = stack
+    for (let at = frame; at < top; at++) notes[at] = 0
+    this.#scan(input, frame)
+    const data = this.#build(input, depth + 1, frame)
+    stack.top = frame
+    return data
   }
-  const input = new ByteReader(value as Buffer)
-  const values: WireField['value'][] = []
-  while (input.leftBytes > 0) values.push(wireValue(input, expected))
-  return values
+
+  #scan(input: ByteReader, frame: number): void {
+    while (input.offset < input.end) {
+      const tag = readTag(input)
+      const number = tag >>> 3
+      const wireType = tag & 7
+      const start = wireType === GROUP_START ? input.offset : skipValue(input, wireType)
+      const end = wireType === GROUP_START ? skipGroup(input) : input.offset
+      const slot = number < LOW_NUMBERS ? this.#lowSlots[number] : this.#slots.get(number)
+      if (slot === undefined) continue
+      if (slot.oneof !== 0) choose(slot, frame)
+      if (wireType === slot.wireType) addMark(frame + slot.head, start, end)
+      else addOtherMarks(input, slot, frame + slot.head, wireType, start, end)
+    }
+  }
 }
 
-/** Converts the value of a field that is not a message. An enum value becomes its name. */
-export function scalarOf(field: Field, value: WireField['value'], style: Style): unknown {
-  const { type, target } = field
-  if (typeof value === 'object') {
-    if (type === 'string') return value.toString()
-    if (type === 'bytes') return bytesIn(style, value)
-    if (type === 'float' || type === 'double') return floatIn(style, new ByteReader(value)[type]())
-    if (type.endsWith('32')) return type === 'fixed32' ? value.readUInt32LE() : value.readInt32LE()
-    return narrowed(type === 'fixed64' ? value.readBigUInt64LE() : value.readBigInt64LE())
-  }
-  if (type === 'bool') return Number(value) !== 0
-  const bits = target === undefined && type.endsWith('64') ? 64 : 32
-  let integer = value
-  if (target === undefined && type.startsWith('s')) {
-    const unsigned = BigInt.asUintN(bits, BigInt(value))
-    integer = narrowed((unsigned >> 1n) ^ -(unsigned & 1n))
-  } else if (value >= 2 ** 31) {
-    const isUnsigned = target === undefined && type.startsWith('u')
-    integer = narrowed((isUnsigned ? BigInt.asUintN : BigInt.asIntN)(bits, BigInt(value)))
-  }
-  if (target?.kind !== 'enum') return integer
-  const name = target.values.find(({ number }) => number === integer)?.name
-  if (name === undefined || style === 'native') return name ?? integer
-  return new Typed(name, name, { kind: 'number', value: Number(integer) })
+/** If a oneof has several members set, the last one wins. */
+function choose({ head, oneof }: Slot, frame: number): void {
+  const { notes } = stack
+  const before = notes[frame + oneof]! - 1
+  if (before >= 0 && before !== head) notes[frame + before] = 0
+  notes[frame + oneof] = head + 1
 }
 
-export const isInteger = ({ type, target }: Field): boolean =>
-  target === undefined && /int|fixed/.test(type)
+/** Notes a group, or the values of a packed field. */
+function addOtherMarks(
+  input: ByteReader,
+  slot: Slot,
+  head: number,
+  wireType: number,
+  start: number,
+  end: number,
+): void {
+  const { offset: next, end: limit } = input
+  try {
+    if (!isPackedAs(slot.field, wireType, slot.wireType)) addMark(head, start, end)
+    else {
+      input.offset = start
+      input.end = end
+      while (input.offset < end) addMark(head, skipValue(input, slot.wireType), input.offset)
+      input.end = limit
+    }
+  } catch (error) {
+    // If the rest is not Protobuf at all, that is the better explanation.
+    wireFieldsOf(input.bytes.subarray(next, limit))
+    throw error
+  }
+}
 
-const NO_FIELDS: readonly Field[] = []
-const ZEROS = Buffer.alloc(8)
+export const decodeProtobuf = (bytes: Buffer, message: Message, style: Style, depth = 0): unknown =>
+  MessageDecoder.of(message, style, message).decode(bytes, 0, depth)
 
 export function zeroOf(field: Field, style: Style, depth: number): unknown {
   const { target } = field
-  if (target?.kind === 'message')
-    return decodeProtobuf(ZEROS.subarray(8), target, style, target, depth)
-  const wireType = wireTypeOf(field)
-  return scalarOf(
-    field,
-    wireType === VARINT ? 0 : ZEROS.subarray(wireType === SIZED ? 8 : 0),
-    style,
-  )
+  if (target?.kind === 'message') return decodeProtobuf(NOTHING, target, style, depth)
+  return scalarOf(field, wireTypeOf(field) === SIZED ? NOTHING : ZEROS, style)
 }
 
 /** The value that a program reads from an absent field that is not a message. */
@@ -141,159 +231,142 @@ function defaultOf(field: Field, style: Style): unknown {
   return floatIn(style, Number(token.replace(/inf$/, 'Infinity')))
 }
 
-const fieldsByNumber = new WeakMap<Message, ReadonlyMap<number, Field>>()
+/** Reads what is left of the input as one value of a field. */
+type Convert = (input: ByteReader, depth: number) => unknown
 
-export function fieldOf(message: Message, number: number): Field | undefined {
-  let fields = fieldsByNumber.get(message)
-  if (fields === undefined) {
-    fields = new Map(message.fields.map((field) => [field.number, field]))
-    fieldsByNumber.set(message, fields)
+function converterOf(message: Message, field: Field, written: Field, style: Style): Convert {
+  const { target } = field
+  if (target?.kind !== 'message') return scalarReaderOf(field, style)
+  const source = written.target?.kind === 'message' ? written.target : target
+  let decoder: MessageDecoder | undefined
+  const convert: Convert = (input, depth) => {
+    decoder ??= MessageDecoder.of(target, style, source)
+    return decoder.read(input, depth)
   }
-  return fields.get(number)
+  if (style === 'native' || isStructPart(message) || !hasSpecialForm(target)) return convert
+  return (input, depth) => standard(target, convert(input, depth), depth)
 }
 
-/** Returns the number that a value means in a field, including that of an enum or a bool. */
-function numberIn(field: Field, value: WireField['value']): unknown {
-  const type = field.target !== undefined ? 'int32' : field.type
-  const scalar = scalarOf({ ...field, type, target: undefined }, value, 'native')
-  return type === 'bool' ? Number(scalar) : scalar
-}
-
-/**
- * Throws if `field` would change the values that were written as `written`. Protobuf calls such
- * types compatible, and its own libraries truncate the value.
- */
-export function checkFit(
+function partOf(
   message: Message,
   field: Field,
   written: Field,
-  values: WireField['value'][],
-) {
-  const misfit = (what: string) => {
-    const advice = 'read it with the type that it was written with'
-    const problem = `has ${what}, which does not fit ${field.type}; ${advice}`
-    return new Error(`the field ${message.fullName}.${field.name} ${problem}`)
-  }
-  if (written.label === 'repeated' && field.label !== 'repeated' && values.length > 1) {
-    throw misfit(`${values.length} values in a list`)
-  }
-  if (written.type === field.type || wireTypeOf(written) !== wireTypeOf(field)) return
-  for (const value of values) {
-    if (wireTypeOf(field) !== SIZED) {
-      const number = numberIn(written, value)
-      if (number !== numberIn(field, value)) throw misfit(`the ${written.type} value ${number}`)
-    } else if (field.type === 'string' && !isUtf8(value as Buffer)) {
-      throw misfit('a value that is not UTF-8')
-    }
-  }
-}
-
-/** Groups the encoded values by field. If a oneof has several members set, the last one wins. */
-function valuesByField(bytes: Buffer, message: Message, added: readonly Field[]) {
-  const found = new Map<Field, WireField['value'][]>()
-  const chosen = new Map<string, Field>()
-  for (const wire of wireFieldsOf(bytes)) {
-    const field = fieldOf(message, wire.number) ?? added.find((one) => one.number === wire.number)
-    if (field === undefined) continue
-    if (field.oneof !== undefined) {
-      const before = chosen.get(field.oneof) ?? field
-      if (before !== field) found.delete(before)
-      chosen.set(field.oneof, field)
-    }
-    const values = found.get(field) ?? found.set(field, []).get(field)!
-    for (const value of valuesIn(field, wire)) values.push(value)
-  }
-  return found
-}
-
-/**
- * Skips unknown fields. An absent field is left out if it has presence, and is zero otherwise.
- * `writer` is the version of the message with which the bytes were written.
- */
-export function decodeProtobuf(
-  bytes: Buffer,
-  message: Message,
   style: Style,
-  writer = message,
-  depth = 0,
-): unknown {
-  if (depth > DEPTH_MAX) throw new Error(`the data has more than ${DEPTH_MAX} levels`)
-  const isJson = style === 'json'
-  const added = (isJson && message.added) || NO_FIELDS
-  const found = valuesByField(bytes, message, added)
-  const data: Record<string, unknown> = {}
-  for (const field of added === NO_FIELDS ? message.fields : [...message.fields, ...added]) {
-    const values = found.get(field)
-    const written = (writer !== message && fieldOf(writer, field.number)) || field
-    const { target } = field
-    const name = isJson && message.fullName === JSON_VALUE ? camelCase(field.name) : field.name
-    if (written !== field && values !== undefined) checkFit(message, field, written, values)
-    const source = written.target?.kind === 'message' ? written.target : undefined
-    const convert = (value: WireField['value']) => {
-      if (target?.kind !== 'message') return scalarOf(field, value, style)
-      const inner = decodeProtobuf(value as Buffer, target, style, source, depth + 1)
-      return isJson && !isStructPart(message) ? standard(target, inner, depth + 1) : inner
+  head: number,
+): ReadPart {
+  const isValue = style === 'json' && message.fullName === JSON_VALUE
+  const name = isValue ? camelCase(field.name) : field.name
+  const convert = converterOf(message, field, written, style)
+  const isList = field.label === 'repeated'
+  const hasZero = isList || message.isMapEntry || !hasPresence(field, message)
+  let read: ReadPart['read']
+  if (isList) read = (field.form === 'map' ? mapReader : listReader)(head, convert)
+  else {
+    const absent = hasZero
+      ? zeroReader(field, style, convert)
+      : defaultReader(message, field, style, name)
+    read = (field.target?.kind === 'message' ? messageReader : lastReader)(head, convert, absent)
+  }
+  const fit = fitOf(message, field, written)
+  if (fit !== undefined) read = fitting(head, fit, read)
+  if (field.extendee === undefined) return { name, isOptional: !hasZero, read }
+  return { name: undefined, isOptional: true, read: extensionReader(head, name, read) }
+}
+
+type ReadField = ReadPart['read']
+
+/** Of a value that is not a message, the last occurrence applies. */
+const lastReader =
+  (head: number, convert: Convert, absent: ReadField): ReadField =>
+  (input, depth, frame, data) => {
+    const { notes } = stack
+    if (notes[frame + head] === 0) return absent(input, depth, frame, data)
+    return convert(focus(input, notes[frame + head + 1]!), depth)
+  }
+
+/** The occurrences of a message are merged. */
+const messageReader =
+  (head: number, convert: Convert, absent: ReadField): ReadField =>
+  (input, depth, frame, data) => {
+    const first = stack.notes[frame + head]!
+    if (first === 0) return absent(input, depth, frame, data)
+    const isSplit = stack.notes[first + NEXT] !== 0
+    return convert(isSplit ? concatenated(input, first) : focus(input, first), depth)
+  }
+
+const concatenated = (input: ByteReader, first: number): ByteReader =>
+  new ByteReader(
+    Buffer.concat(marksFrom(first).map((mark) => focus(input, mark).take(input.leftBytes))),
+  )
+
+const listReader =
+  (head: number, convert: Convert): ReadField =>
+  (input, depth, frame) => {
+    const items: unknown[] = []
+    for (let mark = stack.notes[frame + head]!; mark !== 0; mark = stack.notes[mark + NEXT]!) {
+      items.push(convert(focus(input, mark), depth))
     }
-    let value: unknown
-    if (field.label === 'repeated') {
-      const items = values?.map(convert) ?? []
-      const pairOf = (entry: unknown) => Object.values(entry as object) as [string, unknown]
-      value = field.form === 'map' ? Object.fromEntries(items.map(pairOf)) : items
-    } else if (values !== undefined) {
-      // The parts of a message are merged, and of any other value the last one applies.
-      const isSplit = target?.kind === 'message' && values.length > 1
-      value = convert(isSplit ? Buffer.concat(values as Buffer[]) : values.at(-1)!)
-    } else if (message.isMapEntry || !hasPresence(field, message)) {
-      const isMessage = isJson && target?.kind === 'message'
-      value = isMessage
-        ? new Typed(convert(ZEROS.subarray(8)), null)
-        : zeroOf(field, style, depth + 1)
-    } else if (target?.kind !== 'message' && field.oneof === undefined) {
-      // The default of an absent field is not part of the data, so it is not written back.
-      if (!isJson && optionOf(field.options, 'default') !== undefined) {
-        hide(data, name, () => defaultOf(field, style))
-      } else if (isJson && message.file!.syntax !== 'proto3' && field.label !== 'required') {
-        value = new Typed(undefined, defaultOf(field, style))
-      }
+    return items
+  }
+
+const mapReader =
+  (head: number, convert: Convert): ReadField =>
+  (input, depth, frame) => {
+    const entries: Data = {}
+    for (let mark = stack.notes[frame + head]!; mark !== 0; mark = stack.notes[mark + NEXT]!) {
+      const { key, value } = convert(focus(input, mark), depth) as Data
+      put(entries, key as string, value)
     }
-    if (value === undefined) continue
-    if (field.extendee === undefined) put(data, name, value)
-    else {
-      put(data, name, new Typed(undefined, value))
-      if (values !== undefined) put(data, `[${name.slice(1)}]`, new Typed(value, undefined))
+    return entries
+  }
+
+const fitting =
+  (head: number, fit: Fit, read: ReadField): ReadField =>
+  (input, depth, frame, data) => {
+    const marks = marksFrom(stack.notes[frame + head]!)
+    fit.checkCount(marks.length)
+    for (const mark of marks) fit.checkValue(focus(input, mark))
+    return read(input, depth, frame, data)
+  }
+
+/** An extension has one name in each notation. */
+const extensionReader =
+  (head: number, name: string, read: ReadField): ReadField =>
+  (input, depth, frame, data) => {
+    const value = read(input, depth, frame, data)
+    if (value === undefined) return
+    put(data, name, new Typed(undefined, value))
+    if (stack.notes[frame + head] !== 0)
+      put(data, `[${name.slice(1)}]`, new Typed(value, undefined))
+  }
+
+function zeroReader(field: Field, style: Style, convert: Convert): ReadField {
+  if (field.target?.kind === 'message' && style === 'json') {
+    return (_, depth) => new Typed(convert(new ByteReader(NOTHING), depth), null)
+  }
+  if (field.target?.kind === 'message' || field.type === 'bytes') {
+    return (_, depth) => zeroOf(field, style, depth)
+  }
+  const zero = zeroOf(field, style, 0)
+  return () => zero
+}
+
+/** The default of an absent field is not part of the data, so it is not written back. */
+function defaultReader(message: Message, field: Field, style: Style, name: string): ReadField {
+  if (field.target?.kind !== 'message' && field.oneof === undefined) {
+    if (style === 'native' && optionOf(field.options, 'default') !== undefined) {
+      const get = () => defaultOf(field, style)
+      return (_input, _depth, _frame, data) => hide(data, name, get)
+    }
+    if (style === 'json' && message.file!.syntax !== 'proto3' && field.label !== 'required') {
+      return () => new Typed(undefined, defaultOf(field, style))
     }
   }
-  return data
+  return () => undefined
 }
 
 function standard(message: Message, data: unknown, depth: number): unknown {
-  return toStandardJson(message, data as Record<string, unknown>, (type, bytes) =>
-    standard(type, decodeProtobuf(bytes, type, 'json', type, depth + 1), depth + 1),
+  return toStandardJson(message, data as Data, (type, bytes) =>
+    standard(type, decodeProtobuf(bytes, type, 'json', depth + 1), depth + 1),
   )
-}
-
-/** Decodes a message without its schema. A repeated field number becomes a list. */
-export function fieldsOf(bytes: Buffer, depth = 0): Record<string, unknown> {
-  const fields = new Map<number, unknown[]>()
-  for (const field of wireFieldsOf(bytes)) {
-    if (!fields.has(field.number)) fields.set(field.number, [])
-    fields.get(field.number)!.push(unknownValue(field, depth))
-  }
-  return Object.fromEntries(
-    [...fields].map(([number, values]) => [number, values.length === 1 ? values[0] : values]),
-  )
-}
-
-function unknownValue({ wireType, value }: WireField, depth: number): unknown {
-  if (typeof value !== 'object') return narrowed(BigInt.asIntN(64, BigInt(value)))
-  if (wireType === FIXED_64) return narrowed(value.readBigUInt64LE())
-  if (wireType === FIXED_32) return value.readUInt32LE()
-  const isText = isUtf8(value)
-  if (isText && !value.some((byte) => byte < 0x20)) return value.toString()
-  try {
-    if (depth < UNKNOWN_DEPTH_MAX) return fieldsOf(value, depth + 1)
-  } catch {
-    // The bytes are not a nested message.
-  }
-  return value.toString(isText ? 'utf8' : 'base64')
 }

@@ -4,7 +4,7 @@
  */
 import { ByteWriter } from '../bytes.ts'
 import { decodeProtobuf } from './decode.ts'
-import { encodeProtobuf } from './encode.ts'
+import { encoderOf } from './encode.ts'
 import { inScope, Symbols } from './link.ts'
 import { decodeOptions, encodeOptions, normalToken } from './options.ts'
 import { EDITIONS, parseProto } from './parse.ts'
@@ -89,7 +89,7 @@ export const decodeDescriptor = (bytes: Buffer): Descriptor =>
 /** Returns a linked file as a descriptor in which every type name is fully qualified. */
 export function descriptorOf(file: ProtoFile, symbols: Symbols, name: string): Buffer {
   const output = new ByteWriter()
-  encodeProtobuf(output, descriptorMessage(), new Describer(file, symbols).file(name), 'native')
+  encoderOf(descriptorMessage(), 'native')(output, new Describer(file, symbols).file(name), 0)
   return output.finish()
 }
 

@@ -1,7 +1,14 @@
 /** Gives a version of a Protobuf message the forms that its values had in earlier versions. */
 import type { Differences } from '../schema.ts'
-import { fieldOf, isInteger } from './decode.ts'
-import { type Enum, type Field, hasPresence, type Message, optionOf } from './types.ts'
+import {
+  type Enum,
+  type Field,
+  fieldOf,
+  hasPresence,
+  isInteger,
+  type Message,
+  optionOf,
+} from './types.ts'
 
 /** Two fields with the same description are read as the same values. */
 function formOf(field: Field, message: Message): string {

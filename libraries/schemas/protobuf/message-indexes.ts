@@ -18,12 +18,17 @@ export const isEntry = (message: Message): boolean =>
 const numbered = ({ messages }: Scope, mapEntries: MapEntries): readonly Message[] =>
   mapEntries === 'counted' ? messages : messages.filter((message) => !isEntry(message))
 
-/** Splits the indexes from the front of a payload. */
-export function splitIndexes(payload: Buffer): { indexes: number[]; bytes: Buffer } {
-  const input = new ByteReader(payload)
+/** Reads the indexes at the front of a payload. */
+export function readIndexes(input: ByteReader): number[] {
   const indexes: number[] = []
   for (let left = Number(input.zigzag()); left > 0; left--) indexes.push(Number(input.zigzag()))
-  return { indexes: indexes.length === 0 ? [0] : indexes, bytes: input.take(input.leftBytes) }
+  return indexes.length === 0 ? [0] : indexes
+}
+
+export function afterIndexes(payload: Buffer): Buffer {
+  const input = new ByteReader(payload)
+  readIndexes(input)
+  return input.take(input.leftBytes)
 }
 
 /** Returns the message with this name, which may lack the package. The default is the first. */

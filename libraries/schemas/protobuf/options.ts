@@ -1,12 +1,12 @@
 /** Converts between the options in a `.proto` file and the option messages of a descriptor. */
 import { ByteWriter, shortestFloat } from '../bytes.ts'
 import { InvalidValueError } from '../schema.ts'
-import { DEPTH_MAX, fieldOf, scalarOf, valuesIn, wireFieldsOf, wireTypeOf } from './decode.ts'
-import { writeScalar, writeSized } from './encode.ts'
+import { scalarWriterOf, writeSized } from './encode.ts'
 import { type Extension, lookUp, type Symbols } from './link.ts'
 import {
   type Constant,
   type Field,
+  fieldOf,
   hasPresence,
   integerToken,
   type Message,
@@ -14,6 +14,7 @@ import {
   quoted,
   unquoted,
 } from './types.ts'
+import { DEPTH_MAX, scalarOf, valuesIn, wireFieldsOf, wireTypeOf } from './wire.ts'
 
 /** The first part of the name of an option message, such as `Field` for FieldOptions. */
 export type OptionsOf = string
@@ -95,7 +96,7 @@ function writeToken(output: ByteWriter, field: Field, token: string): boolean {
   const start = output.length
   try {
     output.varint(field.number * 8 + wireTypeOf(field))
-    writeScalar(output, field, tokenValue(field, token), 'native')
+    scalarWriterOf(field, 'native')(output, tokenValue(field, token))
   } catch (error) {
     if (!(error instanceof InvalidValueError)) throw error
     output.length = start

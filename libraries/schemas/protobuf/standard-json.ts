@@ -22,6 +22,8 @@ export const isStructPart = ({ fullName }: Message): boolean => STRUCT_PART.test
 
 const specialName = ({ fullName }: Message) => SPECIAL.exec(fullName)?.[1]
 
+export const hasSpecialForm = (message: Message): boolean => specialName(message) !== undefined
+
 export const takesNull = ({ target, label }: Field): boolean =>
   label !== 'repeated' && /^google\.protobuf\.(Null)?Value$/.test(target?.fullName ?? '')
 

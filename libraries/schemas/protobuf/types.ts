@@ -224,3 +224,17 @@ export function integerToken(token: string): bigint | undefined {
   if (digits === undefined) return undefined
   return BigInt(digits.replace(/^0(?=\d)/, '0o')) * (sign === '' ? 1n : -1n)
 }
+
+export const isInteger = ({ type, target }: Field): boolean =>
+  target === undefined && /int|fixed/.test(type)
+
+const fieldsByNumber = new WeakMap<Message, ReadonlyMap<number, Field>>()
+
+export function fieldOf(message: Message, number: number): Field | undefined {
+  let fields = fieldsByNumber.get(message)
+  if (fields === undefined) {
+    fields = new Map(message.fields.map((field) => [field.number, field]))
+    fieldsByNumber.set(message, fields)
+  }
+  return fields.get(number)
+}

@@ -1,0 +1,183 @@
+import assert from 'node:assert/strict'
+import { assertCovered, SEED, shortOrLong } from '../../base/testing/test-run.ts'
+import { ByteReader, ByteWriter, shortestFloat } from './bytes.ts'
+import { parseSchema } from './formats.ts'
+import { ID_FRAME_BYTES } from './framing.ts'
+import { serialize } from './history.ts'
+import { parseJson, printJson } from './json-text.ts'
+import { GROUP_END, GROUP_START } from './protobuf/types.ts'
+import { readTag, skipValue } from './protobuf/wire.ts'
+import { type Format, NESTING_MAX, type Style } from './schema.ts'
+import { AvroCases } from './testing/avro-cases.ts'
+import { Choices, HOSTILE_NAMES, HOSTILE_TEXTS } from './testing/choices.ts'
+import { ProtobufCases } from './testing/protobuf-cases.ts'
+
+function codecOf(format: Format, json: unknown) {
+  const text = typeof json === 'string' ? json : JSON.stringify(json)
+  const schema = parseSchema({ format, text, imports: [] })
+  return {
+    text,
+    schema,
+    encode: (value: unknown, style: Style = 'native') =>
+      serialize({ id: 1, schema }, value, { style }).subarray(ID_FRAME_BYTES),
+    decode: (bytes: Buffer, style: Style = 'native', writer = schema) =>
+      schema.decode(bytes, writer, { style }),
+  }
+}
+
+/** Yields a few values of each of many schemas. */
+function* casesOf(format: Format, random: Choices) {
+  for (let count = shortOrLong(80, 3000); count > 0; count--) {
+    const one = format === 'AVRO' ? new AvroCases(random).record(3) : new ProtobufCases(random)
+    const codec = codecOf(format, 'json' in one ? one.json : one.text)
+    for (let left = 4; left > 0; left--) yield { ...codec, value: one.value() }
+  }
+}
+
+const record = (...fields: object[]) => ({ type: 'record', name: 'R', fields })
+
+describe('schemas/generated-schemas', () => {
+  afterEach(() => assert.ok(!('injected' in globalThis)))
+
+  for (const format of ['AVRO', 'PROTOBUF'] as const) {
+    it(`reads back what it writes in ${format}, whatever the names`, () => {
+      for (const { text, encode, decode, value } of casesOf(format, new Choices(SEED))) {
+        const bytes = encode(value)
+        const native = decode(bytes)
+        // An Avro value names each branch, and comes back with only the names that it needs.
+        if (format === 'PROTOBUF') assert.deepEqual(native, value, text)
+        assert.deepEqual(decode(encode(native)), native, text)
+        const shown = printJson(decode(bytes, 'json'))
+        assert.equal(printJson(decode(encode(parseJson(shown), 'json'), 'json')), shown, text)
+      }
+    })
+
+    it(`rejects corrupt ${format} with its own errors, and reads the next record`, () => {
+      const random = new Choices(SEED)
+      let rejected = 0
+      for (const { encode, decode, value } of casesOf(format, random)) {
+        const bytes = encode(value)
+        const expected = decode(bytes)
+        const corrupt = Buffer.from(bytes.subarray(0, bytes.length - random.below(2)))
+        corrupt[random.below(corrupt.length + 1)] = random.below(256)
+        try {
+          decode(corrupt)
+        } catch (error) {
+          assert.match((error as Error).name, /^(InvalidSchema)?Error$/, error as Error)
+          rejected++
+        }
+        assert.deepEqual(decode(bytes), expected)
+      }
+      assertCovered(rejected > 50, 'many records are rejected')
+    })
+  }
+
+  it('reads the fields of a Protobuf message in any order, and skips unknown ones', () => {
+    const random = new Choices(SEED)
+    const unknown = new ByteWriter()
+    for (const wireType of [GROUP_START, GROUP_START, 0, 0, GROUP_END, GROUP_END]) {
+      unknown.varint(8 * 999 + wireType)
+    }
+    for (const { text, encode, decode, value } of casesOf('PROTOBUF', random)) {
+      const input = new ByteReader(encode(value), 1)
+      const byNumber = new Map([[999, [unknown.finish()]]])
+      while (input.leftBytes > 0) {
+        const start = input.offset
+        const tag = readTag(input)
+        skipValue(input, tag & 7)
+        byNumber.getOrInsert(tag >>> 3, []).push(input.bytes.subarray(start, input.offset))
+      }
+      const mixed: Buffer[] = [Buffer.of(0)]
+      for (
+        let left = [...byNumber.values()];
+        left.length > 0;
+        left = left.filter((one) => one.length > 0)
+      ) {
+        mixed.push(random.pick(left).shift()!)
+      }
+      assert.deepEqual(decode(Buffer.concat(mixed)), value, text)
+    }
+  })
+
+  it('merges the parts of a Protobuf message, and keeps the last member of a oneof', () => {
+    const { encode, decode } = codecOf(
+      'PROTOBUF',
+      'message M { optional M m = 1; repeated int32 all = 2; oneof o { int32 a = 3; M b = 4; } }',
+    )
+    const parts = [{ m: { all: [1] }, b: { all: [1] } }, { m: { a: 1 }, a: 2 }, { b: { all: [3] } }]
+    const bytes = Buffer.concat([Buffer.of(0), ...parts.map((one) => encode(one).subarray(1))])
+    assert.deepEqual(decode(bytes), { m: { all: [1], a: 1 }, all: [], b: { all: [3] } })
+    // A varint may have more bytes than it needs.
+    assert.deepEqual(decode(Buffer.from('00188580808080808000', 'hex')), { all: [], a: 5 })
+  })
+
+  it('applies any default under any name', () => {
+    const empty = codecOf('AVRO', record())
+    for (const [at, text] of HOSTILE_TEXTS.entries()) {
+      const name = HOSTILE_NAMES[at % HOSTILE_NAMES.length]!
+      const type = { type: 'map', values: 'string' }
+      const avro = codecOf('AVRO', record({ name, type, default: { [text]: text } }))
+      const expected = { [name]: { [text]: text } }
+      assert.deepEqual(avro.decode(avro.encode({})), expected)
+      assert.deepEqual(avro.decode(empty.encode({}), 'native', empty.schema), expected)
+      const escaped = Buffer.from(text).toString('hex').replace(/../g, '\\x$&')
+      const field = `optional string ${name} = 1 [default = "${escaped}", json_name = "${escaped}"]`
+      const protobuf = codecOf('PROTOBUF', `message M { ${field}; }`)
+      const absent = protobuf.decode(protobuf.encode({})) as Record<string, unknown>
+      assert.equal(absent[name], text)
+      assert.deepEqual(protobuf.encode(absent), Buffer.of(0))
+      assert.deepEqual(protobuf.decode(protobuf.encode({ [text]: 'a' }, 'json')), { [name]: 'a' })
+    }
+  })
+
+  it('limits the depth of a value, and the number of items that take no bytes', () => {
+    const nested = (depth: number): object => (depth === 0 ? {} : { n: nested(depth - 1) })
+    const avro = codecOf('AVRO', record({ name: 'n', type: ['null', 'R'] }))
+    const protobuf = codecOf('PROTOBUF', 'message M { optional M n = 1; }')
+    for (const [{ encode, decode }, depth] of [
+      [avro, NESTING_MAX - 1],
+      [protobuf, 100],
+    ] as const) {
+      assert.deepEqual(encode(decode(encode(nested(depth)))), encode(nested(depth)))
+      assert.throws(() => encode(nested(depth + 1)), /more than \d+ levels/)
+    }
+    assert.throws(() => avro.decode(Buffer.alloc(1000, 2)), /more than 200 levels/)
+    const deeper = codecOf('PROTOBUF', 'message M { optional bytes n = 1; }')
+    const tooDeep = deeper.encode({ n: protobuf.encode(nested(100)).subarray(1) })
+    assert.throws(() => protobuf.decode(tooDeep), /more than 100 levels/)
+    const nulls = codecOf('AVRO', { type: 'array', items: 'null' })
+    assert.throws(() => nulls.decode(Buffer.from('feffffff0f00', 'hex')), /more than 1000000 items/)
+  })
+
+  it('writes each varint as arithmetic on bigints does', () => {
+    const random = new Choices(SEED)
+    const varint = (bits: bigint): number[] =>
+      bits < 128n ? [Number(bits)] : [Number(bits % 128n) + 128, ...varint(bits / 128n)]
+    for (let count = 0; count < 3000; count++) {
+      const value = random.integer(64, true)
+      const big = BigInt(value)
+      const output = new ByteWriter()
+      output.varint(value)
+      output.zigzag(value)
+      const zigzag = big < 0n ? -2n * big - 1n : 2n * big
+      assert.deepEqual([...output.finish()], [BigInt.asUintN(64, big), zigzag].flatMap(varint))
+      const input = new ByteReader(output.finish())
+      assert.deepEqual([input.int64(), input.zigzag()], [value, value])
+    }
+  })
+
+  it('reads a float as the shortest decimal that has its value', () => {
+    const random = new Choices(SEED)
+    for (let count = shortOrLong(5000, 500_000); count > 0; count--) {
+      const scaled =
+        random.below(10 ** (1 + random.below(9))) * 2 ** -random.below(9) * 10 ** -random.below(12)
+      const value = random.oneIn(4) ? random.bytes(4).readFloatLE() : Math.fround(scaled)
+      if (Number.isSafeInteger(value) || Number.isNaN(value)) continue
+      const decimals = Array.from({ length: 9 }, (_, at) => Number(value.toPrecision(at + 1)))
+      assert.equal(
+        shortestFloat(value),
+        decimals.find((one) => Math.fround(one) === value),
+      )
+    }
+  })
+})
