@@ -26,7 +26,7 @@ export interface Kv {
   /** Reads several keys in a batch and returns the values in the same order. */
   getMany(keys: readonly Uint8Array[]): Promise<(Buffer | undefined)[]>
   /** Applies the writes atomically. A power failure may lose the latest batches. */
-  batch(writes: readonly KvWrite[]): Promise<void>
+  batch(writes: Iterable<KvWrite>): Promise<void>
   /** Iterates over a consistent snapshot in key order. */
   entries(range?: KvRange): AsyncIterable<readonly [key: Buffer, value: Buffer]>
   /** Deletes a range of keys. This is not atomic, so a crash may leave some of them. */

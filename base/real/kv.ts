@@ -75,14 +75,13 @@ class RealKv implements Kv {
     return values
   }
 
-  async batch(writes: readonly KvWrite[]): Promise<void> {
+  async batch(writes: Iterable<KvWrite>): Promise<void> {
     await this.#attempt('write', async () => {
       const batch = this.#store.batch()
       try {
-        for (let i = 0; i < writes.length; i++) {
+        for (const write of writes) {
           // Yield regularly, because each write takes a few microseconds of event loop time.
-          if (i % KEYS_AT_ONCE === KEYS_AT_ONCE - 1) await nextTurn()
-          const write = writes[i]!
+          if (batch.length % KEYS_AT_ONCE === KEYS_AT_ONCE - 1) await nextTurn()
           if (write.type === 'delete') batch.del(asBuffer(write.key))
           else batch.put(asBuffer(write.key), pack(write.key, write.value))
         }

@@ -235,8 +235,8 @@ class SimKv implements Kv {
     return this.#later('read', 'kv get', () => names.map((name) => this.#read(name)))
   }
 
-  batch(writes: readonly KvWrite[]): Promise<void> {
-    const copy = writes.map((write): KvWrite => {
+  batch(writes: Iterable<KvWrite>): Promise<void> {
+    const copy = Array.from(writes, (write): KvWrite => {
       const key = Buffer.from(write.key)
       return write.type === 'put'
         ? { type: 'put', key, value: Buffer.from(write.value) }

@@ -41,7 +41,7 @@ export class TimedKv implements Kv {
     return this.#time('get', () => this.#kv.getMany(keys))
   }
 
-  batch(writes: readonly KvWrite[]): Promise<void> {
+  batch(writes: Iterable<KvWrite>): Promise<void> {
     return this.#time('batch', () => this.#kv.batch(writes))
   }
 

@@ -203,6 +203,7 @@ const JAVA_SOURCES = [
   'StreamsChecks.java',
   'ConsumerProtocolChecks.java',
   'Copier.java',
+  'Counts.java',
   'Suite.java',
   'Topologies.java',
 ]

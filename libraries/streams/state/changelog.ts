@@ -4,11 +4,13 @@ import { textOf } from '../../../base/byte-text.ts'
 import { topicSetting } from '../../client/admin/topic-setting.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import { check } from '../../client/errors.ts'
+import { BatchReader } from '../../client/fetched-batches.ts'
 import { Fetcher } from '../../client/fetcher.ts'
-import type { StoredValue, StoreSource } from './committed-store.ts'
+import type { StoredChange, StoreSource } from './committed-store.ts'
 
 export interface Changes {
-  readonly changes: ReadonlyMap<string, StoredValue | null>
+  /** In the order of the log. A key can occur several times. */
+  readonly changes: readonly StoredChange[]
   /** All changes before this offset have been read. */
   readonly offset: number
 }
@@ -29,6 +31,8 @@ export interface Changelog {
 
 /** The fetch wait is short, because only transaction markers are still expected. */
 const WAIT_MS = 50
+/** Fewer changes at a time are garbage sooner, which makes them cheaper to collect. */
+const CHANGES_MAX = 1024
 /** Kafka's default `delete.retention.ms`, and the part of it that leaves time to catch up. */
 const TOMBSTONE_MS = 86_400_000
 const USABLE_FRACTION = 23 / 24
@@ -99,14 +103,20 @@ export class TopicChangelog implements Changelog {
     await consumer.assign([{ topic: this.name, partition: this.#partition, offset: from }])
     let count = 0
     for (let offset = from; offset < to;) {
-      const changes = new Map<string, StoredValue | null>()
-      for (const record of await consumer.poll()) {
-        if (record.offset >= to) continue
-        count++
-        const { key, value, timestampMs, headers } = rewrite ? await rewrite(record) : record
-        if (key === null || accepts?.(key, value) === false) continue
-        const own = storeKey(textOf(key), headers)
-        changes.set(own, value === null ? null : { value: textOf(value), timestampMs })
+      let changes: StoredChange[] = []
+      for (const batches of await consumer.pollBatches()) {
+        for (const reader = new BatchReader(batches); reader.next() && reader.offset < to;) {
+          if (changes.length === CHANGES_MAX) {
+            yield { changes, offset: reader.offset }
+            changes = []
+          }
+          count++
+          const record = reader.record()
+          const { key, value, timestampMs, headers } = rewrite ? await rewrite(record) : record
+          if (key === null || accepts?.(key, value) === false) continue
+          const own = storeKey(textOf(key), headers)
+          changes.push([own, value === null ? null : { value: textOf(value), timestampMs }])
+        }
       }
       const next = Math.min(to, consumer.positions()[0]!.offset)
       if (next === offset) await this.#onStalled()
@@ -130,7 +140,7 @@ export function stateFetcher(cluster: Cluster, maxWaitMs = 0): Fetcher {
 /** Whether a changelog has no committed record. */
 export async function isEmpty(changelog: Changelog): Promise<boolean> {
   for await (const { changes } of changelog.read(await changelog.start(), await changelog.end())) {
-    if (changes.size > 0) return false
+    if (changes.length > 0) return false
   }
   return true
 }

@@ -10,6 +10,9 @@ export interface StoredValue {
   readonly timestampMs: number
 }
 
+/** The new value of a key, or null if it is deleted. */
+export type StoredChange = readonly [key: string, kept: StoredValue | null]
+
 /** The offset of changes that precede their commit. Such a store is not used after a restart. */
 export const UNCOMMITTED = -1
 
@@ -33,7 +36,7 @@ export interface CommittedStore {
    * Applies changes after they are committed; null deletes a key. `get` sees them immediately. They
    * are persisted atomically with `changelogOffset`, before which the store has every change.
    */
-  write(changes: ReadonlyMap<string, StoredValue | null>, changelogOffset: number): void
+  write(changes: Iterable<StoredChange>, changelogOffset: number): void
   /** Backpressure: resolves when the write backlog is small enough. Await it between commits. */
   whenWritable(): Promise<void>
   /** Deletes all entries before a key, in order to expire old windows. */

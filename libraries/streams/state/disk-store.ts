@@ -14,6 +14,7 @@ import type { Kv, KvWrite } from '../../../base/kv.ts'
 import {
   type CommittedStore,
   type KeyRange,
+  type StoredChange,
   type StoredValue,
   UNCOMMITTED,
 } from './committed-store.ts'
@@ -198,7 +199,8 @@ export class DiskStore implements CommittedStore {
     }
   }
 
-  write(changes: ReadonlyMap<string, StoredValue | null>, changelogOffset: number): void {
+  /** `isRestored` keeps the changes out of the cache, which must then be empty. */
+  write(changes: Iterable<StoredChange>, changelogOffset: number, isRestored = false): void {
     if (this.#isLost) return
     // A broker does not always return the offset of a duplicate batch.
     this.#offset =
@@ -207,6 +209,7 @@ export class DiskStore implements CommittedStore {
     for (const [key, kept] of changes) {
       this.#waiting.set(key, kept)
       this.#waitingBytes += bytesOfEntry(key, kept)
+      if (isRestored) continue
       if (kept === null) this.#hot.delete(key)
       else this.#hot.set(key, kept)
     }
@@ -312,17 +315,10 @@ export class DiskStore implements CommittedStore {
     this.#leaving = this.#waiting
     this.#waiting = new Map()
     this.#waitingBytes = 0
-    const writes: KvWrite[] = []
-    for (const [key, kept] of this.#leaving) {
-      const stored = bytesOf(ENTRY + key)
-      if (kept === null) writes.push({ type: 'delete', key: stored })
-      else writes.push({ type: 'put', key: stored, value: pack(kept) })
-    }
     const atMs = this.#deps.clock.nowMs()
     const position = { changelog: this.#changelog, offset: this.#offset, atMs }
     const value = Buffer.from(JSON.stringify({ format: FORMAT, ...position }))
-    writes.push({ type: 'put', key: POSITION_KEY, value })
-    await this.#deps.kv.batch(writes)
+    await this.#deps.kv.batch(writesOf(this.#leaving, value))
     this.#leaving = new Map()
     this.#notifyWritable()
   }
@@ -338,6 +334,16 @@ export class DiskStore implements CommittedStore {
     this.#notifyWritable()
     this.#deps.onLost(error)
   }
+}
+
+/** Encodes each change only when the batch takes it, so that its buffers are short-lived. */
+function* writesOf(changes: Iterable<StoredChange>, position: Buffer): Generator<KvWrite> {
+  for (const [key, kept] of changes) {
+    const stored = bytesOf(ENTRY + key)
+    if (kept === null) yield { type: 'delete', key: stored }
+    else yield { type: 'put', key: stored, value: pack(kept) }
+  }
+  yield { type: 'put', key: POSITION_KEY, value: position }
 }
 
 function* entryOf(fresh: ReadonlyMap<string, StoredValue | null>, key: string) {

@@ -15,7 +15,7 @@ describe('libraries/streams/state/first-rows', () => {
       async function* read(from: number, to: number) {
         for (let at = from; at < to;) {
           const offset = Math.min(to, at + random.between(1, 20))
-          yield { changes: new Map(log.slice(at, offset)), offset }
+          yield { changes: log.slice(at, offset), offset }
           at = offset
         }
       }

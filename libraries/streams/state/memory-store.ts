@@ -1,6 +1,6 @@
 /** An in-memory store of committed state, used in tests and when no disk is available. */
 
-import type { CommittedStore, KeyRange, StoredValue } from './committed-store.ts'
+import type { CommittedStore, KeyRange, StoredChange, StoredValue } from './committed-store.ts'
 import { SortedKeys } from './sorted-keys.ts'
 
 const CACHE_BYTES = 4 * 1024 * 1024
@@ -34,7 +34,7 @@ export class MemoryStore implements CommittedStore {
     return key === undefined ? undefined : [key, this.#kept.get(key)!]
   }
 
-  write(changes: ReadonlyMap<string, StoredValue | null>): void {
+  write(changes: Iterable<StoredChange>): void {
     for (const [key, kept] of changes) {
       if (kept === null) this.#delete(key)
       else {

@@ -25,7 +25,7 @@ describe('libraries/streams/state/store-copies', () => {
         const left = [...latest.values()].filter(
           ({ kept, atMs }) => kept || clock.nowMs() - atMs < TOMBSTONE_MS,
         )
-        yield { changes: new Map(left.map(({ key, kept }) => [key, kept])), offset: to }
+        yield { changes: left.map(({ key, kept }) => [key, kept] as const), offset: to }
       },
     }
     const open = async (_: unknown, __: number, end: number) => {

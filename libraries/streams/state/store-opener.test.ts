@@ -51,7 +51,7 @@ class FakeChangelog implements Changelog {
   async *read(from: number, to: number): AsyncGenerator<Changes> {
     this.reads.push(from)
     for (let at = from; at < to; at++) {
-      yield { changes: new Map([this.records[at]!]), offset: at + 1 }
+      yield { changes: [this.records[at]!], offset: at + 1 }
     }
   }
 }

@@ -161,7 +161,7 @@ export class StoreOpener {
         position.offset,
         opening.end,
       )) {
-        store.write(changes, offset)
+        store.write(changes, offset, true)
         await store.whenWritable()
         if (store.isLost) break
       }

@@ -18,10 +18,15 @@ export function cpuSecondsOf(pids: readonly number[]): number {
 }
 
 /** User and system seconds of a process. */
-export function cpuSeconds(pid: number): number {
+export const cpuSeconds = (pid: number): number => statSeconds(pid, 11)
+
+/** User and system seconds of the child processes that have ended. */
+export const childrenCpuSeconds = (): number => statSeconds(process.pid, 13)
+
+function statSeconds(pid: number, userField: number): number {
   const text = readFileSync(`/proc/${pid}/stat`, 'latin1')
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ')
-  return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND
+  return (Number(fields[userField]) + Number(fields[userField + 1])) / TICKS_PER_SECOND
 }
 
 export function residentBytes(pid: number): number {

@@ -1,7 +1,7 @@
 /** Times one feature beside the tool that a user would choose instead. */
 import { performance } from 'node:perf_hooks'
 import type { BenchmarkContext } from '../harness/benchmark.ts'
-import { spread } from '../harness/measure.ts'
+import { childrenCpuSeconds, spread } from '../harness/measure.ts'
 
 type Side = 'ours' | 'peer'
 
@@ -9,7 +9,7 @@ type Side = 'ours' | 'peer'
 export interface Row {
   /** The feature, the input and the peer. */
   readonly name: string
-  /** `cpu` is the CPU time of this process, so work in other processes needs `elapsed`. */
+  /** `cpu` is the CPU time of this process, and `children` that of the processes that it awaits. */
   readonly clock: keyof typeof CLOCKS
   /** The number of timed rounds, if the default would take too long. */
   readonly rounds?: number
@@ -30,6 +30,7 @@ const CLOCKS = {
     const { user, system } = process.cpuUsage()
     return (user + system) / 1000
   },
+  children: (): number => 1000 * childrenCpuSeconds(),
   elapsed: (): number => performance.now(),
 }
 

@@ -1,9 +1,10 @@
 /** Times each feature beside its peer, and lists the worst ratio first. */
 import { type BenchmarkContext, labeled, type Results } from '../harness/benchmark.ts'
 import { codecRows } from './codecs.ts'
-import { queueRows } from './queue.ts'
 import { commandRows, consoleRows } from './commands.ts'
+import { queueRows } from './queue.ts'
 import { type Rows, type Timing, timeRow } from './rows.ts'
+import { streamRows } from './streams.ts'
 import { tableRows } from './tables.ts'
 
 /** Each group of rows has a file in this folder. */
@@ -12,6 +13,7 @@ export const GROUPS: Readonly<Record<string, Rows>> = {
   queue: queueRows,
   commands: commandRows,
   console: consoleRows,
+  streams: streamRows,
   tables: tableRows,
 }
 const ROUNDS = 9
