@@ -29,7 +29,7 @@ const LEAVING = -1
 const JOIN_TIMEOUT_MS = 60_000
 const LEAVE_TIMEOUT_MS = 2000
 /** A member without partitions asks more often than the coordinator requires, to start sooner. */
-const UNASSIGNED_MS_MIN = 50
+const UNASSIGNED_MS_MIN = 5
 const UNASSIGNED_MS_MAX = 1000
 
 export class ShareMember {
