@@ -33,13 +33,15 @@ export const DECOMPRESSED_BYTES_MAX = 8 * 1024 * 1024
 
 interface RecordIndex {
   readonly records: Buffer
-  /** The offset delta of each record. */
-  readonly deltas: Int32Array
+  /** The offset delta of each record. Undefined if they count from 0, as before compaction. */
+  readonly deltas: Int32Array | undefined
   /** The position of each record in `records`, followed by the end of the last one. */
   readonly starts: Int32Array
 }
 
 export class BatchExcerpts {
+  /** The memory of the index and its decompressed records, or the limit if it is unavailable. */
+  decodedBytes = 0
   readonly #batch: Buffer
   /** Null if the batch is corrupt or too large to decompress. */
   #index: RecordIndex | null | undefined
@@ -48,12 +50,13 @@ export class BatchExcerpts {
     this.#batch = batch
   }
 
-  /** The memory of the index and its decompressed records, or the limit if it is unavailable. */
-  get decodedBytes(): number {
-    const index = this.#index
-    if (index === null || index === undefined) return index === null ? DECOMPRESSED_BYTES_MAX : 0
+  #buildIndex(): void {
+    const index = indexOf(this.#batch)
     const isCompressed = (attributesAt(this.#batch, 0) & CODEC_MASK) !== 0
-    return 2 * index.starts.byteLength + (isCompressed ? index.records.length : 0)
+    this.#index = index
+    this.decodedBytes = DECOMPRESSED_BYTES_MAX
+    if (index === null) return
+    this.decodedBytes = 2 * index.starts.byteLength + (isCompressed ? index.records.length : 0)
   }
 
   /** Returns a batch with at least the records in the ordered `ranges`. It may be the original. */
@@ -62,16 +65,17 @@ export class BatchExcerpts {
     if (batch.length < BATCH_BYTES_MIN) return batch
     const wanted = ranges.reduce((sum, range) => sum + sizeOf(range), 0)
     if (wanted > FRACTION_MAX * recordCountAt(batch, 0)) return batch
-    if (this.#index === undefined) this.#index = indexOf(batch)
-    if (this.#index === null) return batch
-    const { records, deltas, starts } = this.#index
+    if (this.#index === undefined) this.#buildIndex()
+    const index = this.#index
+    if (!index) return batch
+    const { records, starts } = index
     const baseOffset = baseOffsetAt(batch, 0)
     const bounds: number[] = []
     let count = 0
     let sizeBytes = RECORDS_AT
     for (const { firstOffset, lastOffset } of ranges) {
-      const from = countBelow(deltas, firstOffset - baseOffset)
-      const to = countBelow(deltas, lastOffset + 1 - baseOffset)
+      const from = countBelow(index, firstOffset - baseOffset)
+      const to = countBelow(index, lastOffset + 1 - baseOffset)
       bounds.push(starts[from]!, starts[to]!)
       count += to - from
       sizeBytes += starts[to]! - starts[from]!
@@ -90,9 +94,9 @@ export class BatchExcerpts {
   }
 }
 
-/** The deltas count from 0, unless compaction has removed records. */
-function countBelow(deltas: Int32Array, delta: number): number {
-  return deltas[delta] === delta ? delta : countWhile(deltas.length, (at) => deltas[at]! < delta)
+function countBelow({ deltas, starts }: RecordIndex, delta: number): number {
+  if (deltas === undefined) return Math.max(0, Math.min(delta, starts.length - 1))
+  return countWhile(deltas.length, (at) => deltas[at]! < delta)
 }
 
 function indexOf(batch: Buffer): RecordIndex | null {
@@ -116,5 +120,5 @@ function indexOf(batch: Buffer): RecordIndex | null {
     deltas[i] = cursor.offsetDelta
     starts[i + 1] = cursor.end
   }
-  return { records, deltas, starts }
+  return { records, deltas: deltas.every((delta, at) => delta === at) ? undefined : deltas, starts }
 }

@@ -31,6 +31,8 @@ export interface Range {
   lockedUntilMs: number
   /** True if the range has changes that `takeChanges` has not returned yet. */
   isDirty: boolean
+  /** False only if no stored batch covers any of its offsets. */
+  isStored: boolean
 }
 
 export interface InFlightOwner {
@@ -78,6 +80,7 @@ export class InFlight {
         holder,
         lockedUntilMs: 0,
         isDirty: false,
+        isStored: true,
       })
     }
     this.skip((frontier ?? 0) - 1)
@@ -161,7 +164,8 @@ export class InFlight {
     const index = this.indexOf(range.firstOffset)
     const nextOffset = this.#ranges[index]?.firstOffset ?? this.#endOffset
     assert(range.lastOffset < nextOffset, 'the ranges must not overlap')
-    this.#ranges.splice(index, 0, range)
+    if (index === this.#ranges.length) this.#ranges.push(range)
+    else this.#ranges.splice(index, 0, range)
     this.#tally(range, 1)
     this.#merge(index - 1, index + 1)
   }
@@ -194,7 +198,10 @@ export class InFlight {
   /** Returns the changed ranges in their stored form, with the locks of `keepers`. */
   takeChanges(keepers: ReadonlySet<string>): StateBatch[] {
     const { startOffset } = this
-    const changed = this.#finished.filter(({ lastOffset }) => lastOffset >= startOffset)
+    // Under a frontier, a finished record has no batch, so it is written only to remove one.
+    const changed = this.#finished.filter(
+      ({ lastOffset, isStored }) => lastOffset >= startOffset && (isStored || !this.#storesAll),
+    )
     this.#finished = []
     for (const range of this.#ranges) if (range.isDirty) changed.push(range)
     changed.sort((a, b) => a.firstOffset - b.firstOffset)
@@ -206,6 +213,7 @@ export class InFlight {
     const batches: StateBatch[] = []
     for (const range of merged) {
       range.isDirty = false
+      range.isStored = true
       const { firstOffset, lastOffset, dueMs, cause } = range
       // An acquired record is stored as it was before, which is all that Kafka's format can say.
       const isHeld = range.deliveryState === ACQUIRED
@@ -262,6 +270,7 @@ function newRange(first: number, last: number, deliveryState: number, isDirty: b
     holder: '',
     lockedUntilMs: 0,
     isDirty,
+    isStored: false,
   }
 }
 
@@ -271,5 +280,6 @@ function absorb(left: Range, right: Range): boolean {
   if (left.lockedUntilMs !== right.lockedUntilMs || !areAlike(left, right)) return false
   left.lastOffset = right.lastOffset
   left.isDirty ||= right.isDirty
+  left.isStored ||= right.isStored
   return true
 }

@@ -42,6 +42,9 @@ class Key extends OffsetList {
   isBehind = false
   /** True if the coordinator has an entry for the key. */
   isStored = false
+  /** True once the key has left the map, in which another object may have its ID. */
+  isForgotten = false
+  isChanged = false
   isInLine = false
   hasHadTurn = false
   /** The open records, and those of them that wait for a turn, both in offset order. */
@@ -98,7 +101,7 @@ export class KeyTurns {
   readonly #permitted = new Map<number, KeyRate>()
   /** The keys whose position must be stored once the frontier passes it, in order of position. */
   readonly #unplaced = new BoundedQueue<{ readonly key: Key; readonly position: number }>(LINE_MAX)
-  readonly #changed = new Set<Key>()
+  readonly #changed: Key[] = []
   /** The finished open records whose end has yet to be written, and the write in flight. */
   #ended: number[] = []
   #writing = { ended: [] as number[], rated: [] as Key[] }
@@ -120,7 +123,7 @@ export class KeyTurns {
       if (one.used + one.reserved > 0 && limits.keyRateLimit > 0) {
         this.#rateOf(key).restore(one, clock.nowMs(), limits.keyRateIntervalMs)
         // Otherwise each leader would count the reserved permits again.
-        if (one.reserved > 0) this.#changed.add(key)
+        if (one.reserved > 0) this.#change(key)
       }
       this.#review(key)
     }
@@ -159,7 +162,7 @@ export class KeyTurns {
   }
 
   get hasChangedKeys(): boolean {
-    return this.#changed.size > 0
+    return this.#changed.length > 0
   }
 
   /** False only if no record can have a turn. */
@@ -260,7 +263,7 @@ export class KeyTurns {
   onCaughtUp(): void {
     for (const key of this.#behind.splice(0)) {
       key.isBehind = false
-      if (key.length === 0) this.#changed.add(key)
+      if (key.length === 0) this.#change(key)
       this.#review(key)
     }
     this.#findFirstWaiting()
@@ -274,7 +277,7 @@ export class KeyTurns {
       if (!key.hasWaiting || key.position >= offset) continue
       while (this.#lists.first(key) < offset) this.#lists.shift(key)
       key.position = offset
-      this.#changed.add(key)
+      this.#change(key)
       this.#review(key)
     }
     this.#findFirstWaiting()
@@ -299,15 +302,18 @@ export class KeyTurns {
     while (opened.length + retried.length < count && this.mayHaveTurns) {
       const isNew = this.#newLine.length > 0 && (!this.#wasNewLast || this.#oldLine.length === 0)
       const key = (isNew ? this.#newLine : this.#oldLine).shift()!
-      const offset = this.#nextOf(key)
       key.isInLine = false
-      if (offset === undefined) this.#review(key)
-      if (offset === undefined || !this.#takePermit(key, offset, nowMs)) continue
+      if (!this.#mayHaveTurn(key)) {
+        this.#review(key)
+        continue
+      }
+      const offset = key.due?.[0] ?? this.#lists.first(key)
+      if (!this.#takePermit(key, offset, nowMs)) continue
       if (offset === key.due?.[0]) retried.push(key.due.shift()!)
       else {
         opened.push(this.#lists.shift(key))
         key.position = offset + 1
-        if (key.isStored || key.length > 0) this.#changed.add(key)
+        if (key.isStored || key.length > 0) this.#change(key)
         this.#open(key, offset)
       }
       this.#wasNewLast = isNew
@@ -327,7 +333,7 @@ export class KeyTurns {
       this.#permitted.delete(offset)
       if (isDelivered) rate.use(this.#clock.nowMs(), this.#limits.keyRateIntervalMs)
       else rate.refund()
-      this.#changed.add(key)
+      this.#change(key)
       this.#review(key)
     }
   }
@@ -347,7 +353,7 @@ export class KeyTurns {
   unreserve(): boolean {
     for (const key of this.#keys.values()) {
       if (!key.rate?.unreserve()) continue
-      this.#changed.add(key)
+      this.#change(key)
       this.needsWrite = true
     }
     return this.needsWrite
@@ -355,7 +361,7 @@ export class KeyTurns {
 
   /** Makes the next write contain the keys of all earlier writes, which have not stored them. */
   storeAll(): void {
-    for (const key of this.#keys.values()) if (key.isStored) this.#changed.add(key)
+    for (const key of this.#keys.values()) if (key.isStored) this.#change(key)
   }
 
   /** Returns the changed keys for a write that begins. No record from `frontier` on has opened. */
@@ -367,22 +373,22 @@ export class KeyTurns {
     if (this.#visits >= this.#keys.size) this.#findFirstWaiting()
     while (this.#unplaced.length > 0 && this.#unplaced.peek()!.position < frontier) {
       const { key } = this.#unplaced.shift()!
-      if (key.hasWaiting) this.#changed.add(key)
+      if (key.hasWaiting) this.#change(key)
     }
-    // A key that was deleted and has returned has two objects, of which the later one applies.
-    const stored = new Map<number, StoredKey>()
-    for (const { id: keyId, isStored: wasStored } of this.#changed) {
-      const key = this.#keys.get(keyId)
+    // A key that was forgotten and has returned is listed twice, with the same values.
+    const keys: StoredKey[] = []
+    for (const changed of this.#changed.splice(0)) {
+      const { id: keyId, isStored: wasStored } = changed
+      const key = changed.isForgotten ? this.#keys.get(keyId) : changed
+      changed.isChanged = false
       const position = key?.hasWaiting ? key.position : NO_POSITION
       const { used, usedUntilMs, reserved } = key?.rate?.onWriting() ?? NO_RATE
       const isStored = position !== NO_POSITION || used + reserved > 0
       if (key !== undefined) key.isStored = isStored
       if (key?.rate !== undefined) this.#writing.rated.push(key)
-      if (isStored || wasStored) stored.set(keyId, { keyId, position, used, usedUntilMs, reserved })
+      if (isStored || wasStored) keys.push({ keyId, position, used, usedUntilMs, reserved })
     }
-    this.#changed.clear()
     const pastStarts = this.#unwrittenPast.splice(0)
-    const keys = [...stored.values()]
     if (this.#past.size === 0) return { keys, pastStarts, windowFromMs: 0, windowToMs: 0 }
     const [windowFromMs, windowToMs] = [this.#clock.nowMs(), this.#windowToMs]
     this.#past.expire(windowFromMs, windowToMs)
@@ -426,9 +432,15 @@ export class KeyTurns {
     return key.rate
   }
 
+  #change(key: Key): void {
+    if (!key.isChanged) this.#changed.push(key)
+    key.isChanged = true
+  }
+
   #forget(key: Key): void {
     this.#keys.delete(key.id)
-    if (key.isStored) this.#changed.add(key)
+    key.isForgotten = true
+    if (key.isStored) this.#change(key)
     if (key.rate === undefined) return
     this.#resting.delete(key)
     this.#sleeping.delete(key)
@@ -445,17 +457,16 @@ export class KeyTurns {
     this.#byOpenOffset.set(offset, key)
   }
 
-  /** Returns the record that would get the key's turn, if its limit on open records allows one. */
-  #nextOf(key: Key): number | undefined {
+  /** Whether the limits on open records allow the key's first due record, or else a waiting one. */
+  #mayHaveTurn(key: Key): boolean {
     const limit = (key.id !== NO_KEY && this.#limits.keyConcurrency) || Number.POSITIVE_INFINITY
     const openCount = key.open?.length ?? 0
     const due = key.due?.[0]
-    if (due !== undefined) return openCount <= limit || due < key.open![limit]! ? due : undefined
-    if (key.length === 0 || openCount >= limit) return undefined
-    if (openCount < Math.max(1, OPEN_FACTOR * (OPEN_MAX - this.openCount)))
-      return this.#lists.first(key)
+    if (due !== undefined) return openCount <= limit || due < key.open![limit]!
+    if (key.length === 0 || openCount >= limit) return false
+    if (openCount < Math.max(1, OPEN_FACTOR * (OPEN_MAX - this.openCount))) return true
     this.#crowded.add(key)
-    return undefined
+    return false
   }
 
   /** A key that gets no permit is reviewed again after the write or the wait that it needs. */
@@ -468,7 +479,7 @@ export class KeyTurns {
     if (result === 'taken') this.#permitted.set(offset, rate)
     else if (result === 'full') this.#sleep(key)
     else {
-      this.#changed.add(key)
+      this.#change(key)
       this.needsWrite = true
     }
     return result === 'taken'
@@ -476,8 +487,8 @@ export class KeyTurns {
 
   /** Puts a key in line if it can have a turn, and forgets it if nothing about it matters. */
   #review(key: Key): void {
-    if (key.isInLine || this.#keys.get(key.id) !== key) return
-    if (this.#nextOf(key) !== undefined) {
+    if (key.isInLine || key.isForgotten) return
+    if (this.#mayHaveTurn(key)) {
       key.isInLine = true
       ;(key.hasHadTurn ? this.#oldLine : this.#newLine).push(key)
     } else if (!key.hasWaiting && !key.open?.length) {
@@ -512,8 +523,9 @@ export class KeyTurns {
     this.#visits = 0
     let first = Number.POSITIVE_INFINITY
     for (const key of this.#keys.values()) {
-      if (key.length > 0) first = Math.min(first, this.#lists.first(key))
-      else if (key.isBehind) first = Math.min(first, key.position)
+      // The position is a lower bound that costs no read of the list.
+      if (key.length > 0 && key.position < first) first = Math.min(first, this.#lists.first(key))
+      else if (key.length === 0 && key.isBehind) first = Math.min(first, key.position)
     }
     this.#firstWaiting = first
   }

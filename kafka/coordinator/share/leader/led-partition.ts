@@ -451,6 +451,7 @@ export class LedPartition implements Flushable, DataWaiter {
     const { states, probe } = this.#deps
     const replies = loaded.nextWrite ?? []
     const write = this.#changesOf(loaded)
+    this.#deps.timers.cancel(loaded.tasks.lockWrite)
     loaded.write = replies
     loaded.nextWrite = undefined
     let endsDoubt = loaded.name === 'in-doubt'

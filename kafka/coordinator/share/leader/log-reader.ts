@@ -293,21 +293,26 @@ function classify(
 interface Chunk extends OffsetRange {
   readonly batches: readonly LogBatch[]
   readonly sizeBytes: number
+  /** True if the chunk has been read since the cache last considered evicting it. */
+  isUsed: boolean
   evict(): void
 }
 
 /** Limits the chunks that the share-partitions of a node keep for scattered reads. */
 export class ChunkCache {
-  /** The least recently used chunk is first. */
+  /** The oldest chunk is first. One that is in use gets a second chance at the end. */
   readonly #chunks = new Set<Chunk>()
   #sizeBytes = 0
 
-  use(chunk: Chunk): void {
-    if (!this.#chunks.delete(chunk)) this.#sizeBytes += chunk.sizeBytes
-    this.#chunks.add(chunk)
-    while (this.#sizeBytes > CACHE_BYTES && this.#chunks.size > 1) {
-      this.#chunks.values().next().value!.evict()
+  add(chunk: Chunk): void {
+    this.#sizeBytes += chunk.sizeBytes
+    for (const oldest of this.#chunks) {
+      if (this.#sizeBytes <= CACHE_BYTES) break
+      if (!oldest.isUsed) oldest.evict()
+      else if (this.#chunks.delete(oldest)) this.#chunks.add(oldest)
+      oldest.isUsed = false
     }
+    this.#chunks.add(chunk)
   }
 
   delete(chunk: Chunk): void {
@@ -328,7 +333,8 @@ export class LogReader implements BatchSource {
   readonly #use: (typeof USES)[keyof typeof USES]
   /** In offset order. They do not overlap. */
   readonly #chunks: Chunk[] = []
-  #lastUsed: Chunk | undefined
+  /** The last offset of each chunk, so that a search touches little memory. */
+  readonly #lastOffsets: number[] = []
   /** If set, it limits the chunks in place of `#use`. */
   #cache: ChunkCache | undefined
   #readBytes = 0
@@ -403,16 +409,15 @@ export class LogReader implements BatchSource {
 
   /** Returns the index of the first chunk that ends at or after `offset`. */
   #indexOf(offset: number): number {
-    return countWhile(this.#chunks.length, (at) => this.#chunks[at]!.lastOffset < offset)
+    return countWhile(this.#chunks.length, (at) => this.#lastOffsets[at]! < offset)
   }
 
   #find(offset: number): LogBatch | undefined {
     const chunk = this.#chunks[this.#indexOf(offset)]
     if (chunk === undefined || offset < chunk.firstOffset) return undefined
-    if (chunk !== this.#lastUsed) this.#cache?.use(chunk)
-    this.#lastUsed = chunk
+    chunk.isUsed = true
     const { batches } = chunk
-    return batches[countWhile(batches.length, (at) => batches[at]!.lastOffset < offset)]
+    return batches[countWhile(batches.length - 1, (at) => batches[at]!.lastOffset < offset)]
   }
 
   #read(offset: number): void {
@@ -446,11 +451,13 @@ export class LogReader implements BatchSource {
         (sum, one) => sum + BATCH_OVERHEAD_BYTES + (one.bytes?.length ?? 0),
         0,
       ),
+      isUsed: false,
       evict: () => {
-        chunks.splice(this.#indexOf(chunk.firstOffset), 1)
+        const index = this.#indexOf(chunk.firstOffset)
+        chunks.splice(index, 1)
+        this.#lastOffsets.splice(index, 1)
         for (const batch of batches) this.#decodings.drop(batch)
         this.#cache?.delete(chunk)
-        if (this.#lastUsed === chunk) this.#lastUsed = undefined
       },
     }
     const isFull = () => this.#cache === undefined && chunks.length >= this.#use.chunksMax
@@ -461,8 +468,10 @@ export class LogReader implements BatchSource {
     for (let other = overlapping(); other !== undefined; other = overlapping()) other.evict()
     // The read has most likely continued the chunk before it.
     while (isFull()) chunks[Math.max(0, this.#indexOf(chunk.firstOffset) - 1)]!.evict()
-    chunks.splice(this.#indexOf(chunk.firstOffset), 0, chunk)
-    this.#cache?.use(chunk)
+    const index = this.#indexOf(chunk.firstOffset)
+    chunks.splice(index, 0, chunk)
+    this.#lastOffsets.splice(index, 0, chunk.lastOffset)
+    this.#cache?.add(chunk)
     this.#readBytes += Math.max(0, chunk.sizeBytes - this.#use.readBytes)
     return NONE
   }
