@@ -3,14 +3,16 @@ import { integerOf, numberOf } from './json-text.ts'
 import { mismatch, type Style } from './schema.ts'
 import { Typed } from './typed.ts'
 
-const VARINT_BITS_MAX = 70
+export const VARINT_BYTES_MAX = 10
 const WORD = 2 ** 32
-/** Up to these lengths, a loop over ASCII text is faster than a call into Node.js. */
-const LOOP_READ_MAX = 24
-const LOOP_WRITE_MAX = 20
+/** Up to these lengths of text, a loop is faster than a call into Node.js. */
+const LOOP_READ_MAX = 32
+const LOOP_WRITE_MAX = 14
 /** Longer text is measured first, instead of reserving three bytes for each code unit. */
 const UNMEASURED_MAX = 16 * 1024
 const FLOAT_DIGITS_MAX = 9
+/** A double holds the product of a float and any of these exactly, so no text is needed to round. */
+const POWERS_OF_TEN = Array.from({ length: 13 }, (_, exponent) => Number(`1e${exponent}`))
 
 /** An integer that a double can hold exactly becomes a number. */
 export const narrowed = (value: bigint): number | bigint =>
@@ -31,8 +33,19 @@ export const bytesIn = (style: Style, bytes: Buffer): Buffer | string =>
  */
 export function shortestFloat(value: number): number {
   if (Number.isSafeInteger(value)) return value
-  for (let digits = 1; digits <= FLOAT_DIGITS_MAX; digits++) {
-    const rounded = Number(value.toPrecision(digits))
+  const size = Math.abs(value)
+  const wholeDigits = Math.floor(Math.log10(size)) + 1
+  // Fewer digits give an integer, and the value is not one.
+  for (
+    let digits = wholeDigits > 0 && wholeDigits < FLOAT_DIGITS_MAX ? wholeDigits : 1;
+    digits <= FLOAT_DIGITS_MAX;
+    digits++
+  ) {
+    const scale = digits >= wholeDigits ? POWERS_OF_TEN[digits - wholeDigits] : undefined
+    const rounded =
+      scale === undefined
+        ? Number(value.toPrecision(digits))
+        : (Math.sign(value) * Math.round(size * scale)) / scale
     if (Math.fround(rounded) === value) return rounded
   }
   return value
@@ -96,6 +109,47 @@ const CODES = Array.from({ length: LOOP_READ_MAX + 1 }, (_, length) =>
   Array.from({ length }, () => 0),
 )
 
+/** Decodes UTF-8. Returns undefined if that is invalid, or has a character above U+FFFF. */
+function shortText(bytes: Buffer, start: number, count: number): string | undefined {
+  const codes = CODES[count]!
+  let bits = 0
+  for (let at = 0; at < count; at++) {
+    const byte = bytes[start + at]!
+    codes[at] = byte
+    bits |= byte
+  }
+  const decoded = bits < 0x80 ? codes : combined(codes)
+  return decoded && String.fromCharCode.apply(null, decoded)
+}
+
+/** Turns bytes into the code points of up to three bytes that they encode. */
+function combined(codes: number[]): number[] | undefined {
+  let length = 0
+  for (let at = 0; at < codes.length;) {
+    let code = codes[at++]!
+    if (code >= 0x80) {
+      const isLong = code >= 0xe0
+      const end = at + (isLong ? 2 : 1)
+      if (code < 0xc2 || code >= 0xf0 || end > codes.length) return undefined
+      for (code &= 0x1f; at < end; at++) {
+        if (codes[at]! >> 6 !== 2) return undefined
+        code = (code << 6) | (codes[at]! & 0x3f)
+      }
+      if (isLong && (code < 0x800 || (code >= 0xd800 && code < 0xe000))) return undefined
+    }
+    codes[length++] = code
+  }
+  const exact = CODES[length]!
+  for (let at = 0; at < length; at++) exact[at] = codes[at]!
+  return exact
+}
+
+/** `toString` and `write` call these methods, after checks that take a quarter of their time. */
+interface Utf8Buffer extends Buffer {
+  utf8Slice(start: number, end: number): string
+  utf8Write(text: string, start: number, maxBytes: number): number
+}
+
 const endsEarly = () => new Error('the data ends too early')
 
 /** A bounds-checked cursor. */
@@ -134,13 +188,10 @@ export class ByteReader {
     const { bytes } = this
     const start = this.skip(count)
     if (count <= LOOP_READ_MAX) {
-      const codes = CODES[count]!
-      let at = 0
-      for (; at < count && bytes[start + at]! < 0x80; at++) codes[at] = bytes[start + at]!
-      if (at === count) return String.fromCharCode.apply(null, codes)
+      const text = shortText(bytes, start, count)
+      if (text !== undefined) return text
     }
-    // Without a name, Node.js does not have to look the encoding up.
-    return bytes.toString(undefined, start, this.offset)
+    return (bytes as Utf8Buffer).utf8Slice(start, this.offset)
   }
 
   byte(): number {
@@ -197,7 +248,7 @@ export class ByteReader {
     const { bytes, end } = this
     let low = 0
     let high = 0
-    for (let at = this.offset, shift = 0; shift < VARINT_BITS_MAX; shift += 7) {
+    for (let at = this.offset, shift = 0; shift < 7 * VARINT_BYTES_MAX; shift += 7) {
       if (at >= end) throw endsEarly()
       const byte = bytes[at++]!
       const bits = byte & 0x7f
@@ -215,7 +266,8 @@ export class ByteReader {
 export class ByteWriter {
   /** Setting a smaller length discards what was written after it. */
   length = 0
-  #bytes = Buffer.allocUnsafe(256)
+  #capacity = 256
+  #bytes = Buffer.allocUnsafe(this.#capacity)
 
   byte(value: number): void {
     const at = this.#reserve(1)
@@ -238,7 +290,9 @@ export class ByteWriter {
       if (code >= 0x80) break
       bytes[start + at] = code
     }
-    this.length = start + (at === length ? length : bytes.write(text, start))
+    this.length =
+      start +
+      (at === length ? length : (bytes as Utf8Buffer).utf8Write(text, start, this.length - start))
   }
 
   /** Leaves a byte for the size of what follows, and returns the argument for `endSized`. */
@@ -264,7 +318,8 @@ export class ByteWriter {
   }
 
   int32BigEndian(value: number): void {
-    for (let shift = 24; shift >= 0; shift -= 8) this.byte(value >> shift)
+    const at = this.#reserve(4)
+    this.#bytes.writeInt32BE(value, at)
   }
 
   /** Writes the low bytes of an integer in little-endian order. */
@@ -326,7 +381,7 @@ export class ByteWriter {
   #reserve(count: number): number {
     const at = this.length
     this.length = at + count
-    if (this.length > this.#bytes.length) this.#grow(at)
+    if (this.length > this.#capacity) this.#grow(at)
     return at
   }
 
@@ -334,5 +389,6 @@ export class ByteWriter {
     const larger = Buffer.allocUnsafe(2 * this.length)
     this.#bytes.copy(larger, 0, 0, usedBytes)
     this.#bytes = larger
+    this.#capacity = larger.length
   }
 }

@@ -125,6 +125,26 @@ export function parseFile(
     : parseSchema({ format, text, imports: [] })
 }
 
+/** Keeps a decoder for each writer and style, for as long as the writer is in use. */
+class ByWriter<W extends object, T> {
+  readonly #all = { native: new WeakMap<W, T>(), json: new WeakMap<W, T>() }
+  /** Most programs meet only one writer. */
+  #last: { readonly writer: W; readonly style: Style; readonly decoder: T } | undefined
+
+  get(writer: W, style: Style): T | undefined {
+    const last = this.#last
+    return last?.writer === writer && last.style === style
+      ? last.decoder
+      : this.#all[style].get(writer)
+  }
+
+  set(writer: W, style: Style, decoder: T): T {
+    this.#all[style].set(writer, decoder)
+    this.#last = { writer, style, decoder }
+    return decoder
+  }
+}
+
 class Avro implements ParsedSchema {
   readonly format = 'AVRO'
   readonly types: readonly string[]
@@ -133,8 +153,7 @@ class Avro implements ParsedSchema {
   /** The type of the values. */
   readonly #form: AvroType
   readonly #encoders: Partial<Record<Style, AvroEncoder>> = {}
-  /** The decoders for each writer. */
-  readonly #decoders = new WeakMap<Avro, Partial<Record<Style, AvroDecoder>>>()
+  readonly #decoders = new ByWriter<Avro, AvroDecoder>()
 
   constructor(schema: AvroSchema, shadowed: readonly string[], form = schema.type) {
     this.#schema = schema
@@ -197,10 +216,11 @@ class Avro implements ParsedSchema {
 
   decode(payload: Buffer, writer: Avro, { style, isUnframed }: ValueOptions, start = 0): unknown {
     const { type } = writer.#schema
-    const decoders = this.#decoders.get(writer) ?? this.#decoders.getOrInsert(writer, {})
-    decoders[style] ??= avroDecoderOf(type, this.#schema.type, style)
-    if (type.kind !== 'bytes' || isUnframed) return decoders[style](payload, start)
-    return decoders[style](withSize(payload.subarray(start)), 0)
+    const decode =
+      this.#decoders.get(writer, style) ??
+      this.#decoders.set(writer, style, avroDecoderOf(type, this.#schema.type, style))
+    if (type.kind !== 'bytes' || isUnframed) return decode(payload, start)
+    return decode(withSize(payload.subarray(start)), 0)
   }
 }
 
@@ -269,7 +289,7 @@ class Json implements ParsedSchema {
 
   /** A value for display is not validated, because it should be visible even if it is wrong. */
   decode(payload: Buffer, _writer: Json, { style }: ValueOptions, start = 0): unknown {
-    let text = payload.toString(undefined, start)
+    let text = new ByteReader(payload, start).text(payload.length - start)
     // The slower decoder rejects invalid UTF-8, and skips a byte order mark.
     if (text.includes('\ufffd') || text.charCodeAt(0) === 0xfeff) {
       text = UTF8.decode(payload.subarray(start))
@@ -307,8 +327,7 @@ class Protobuf implements ParsedSchema {
   /** The type of the values of each message, by its full name. */
   readonly #forms: ReadonlyMap<string, Message>
   #lastEncoder: Prepared<Encode> | undefined
-  /** The last decoder for each writer. */
-  readonly #lastDecoders = new WeakMap<Protobuf, Prepared<MessageDecoder>>()
+  readonly #lastDecoders = new ByWriter<Protobuf, Prepared<MessageDecoder>>()
 
   constructor(schema: ProtobufSchema, forms?: ReadonlyMap<string, Message>) {
     const [, ...scopes] = scopesOf(schema.file, '')
@@ -369,14 +388,14 @@ class Protobuf implements ParsedSchema {
   }
 
   decode(payload: Buffer, writer: Protobuf, options: ValueOptions, start = 0): unknown {
-    let last = this.#lastDecoders.get(writer)
+    let last = this.#lastDecoders.get(writer, options.style)
     if (
       last === undefined ||
       !areAlike(last.options, options) ||
       !hasAt(payload, start, last.indexes)
     ) {
       last = this.#prepareDecoder(payload.subarray(start), writer, { ...options })
-      this.#lastDecoders.set(writer, last)
+      this.#lastDecoders.set(writer, options.style, last)
     }
     return last.coder.decode(payload, start + last.indexes.length, 0)
   }

@@ -166,6 +166,20 @@ describe('schemas/generated-schemas', () => {
     }
   })
 
+  it('reads valid and invalid UTF-8 as Node.js does', () => {
+    const random = new Choices(SEED)
+    const edges = Buffer.from('007f808f909fa0bfc0c1c2dfe0e1edeff0f4f5ff', 'hex')
+    const piece = () =>
+      random.oneIn(4)
+        ? Buffer.from(random.some(3, () => random.pick([...edges])))
+        : Buffer.from(String.fromCodePoint(random.below(2 ** random.pick([7, 11, 16, 17]))))
+    for (let count = shortOrLong(5000, 500_000); count > 0; count--) {
+      const bytes = Buffer.concat(random.some(random.pick([2, 16]), piece))
+      const padded = Buffer.concat([Buffer.of(0xe0), bytes, Buffer.of(0x80)])
+      assert.equal(new ByteReader(padded, 1).text(bytes.length), bytes.toString())
+    }
+  })
+
   it('reads a float as the shortest decimal that has its value', () => {
     const random = new Choices(SEED)
     for (let count = shortOrLong(5000, 500_000); count > 0; count--) {

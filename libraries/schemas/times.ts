@@ -17,6 +17,8 @@ export function isoTime(count: number | bigint, digits: number): string | undefi
  * undefined for an invalid time, and for one that is more precise than the unit.
  */
 export function timeCount(time: unknown, digits: number): bigint | undefined {
+  const dateMs = digits >= 3 && isDate(time) ? time.getTime() : Number.NaN
+  if (!Number.isNaN(dateMs)) return BigInt(dateMs) * 10n ** BigInt(digits - 3)
   const text: unknown = isDate(time) ? time.toJSON() : time
   const found = typeof text === 'string' ? TIMESTAMP.exec(text) : null
   if (found === null) return undefined

@@ -5,7 +5,7 @@
  * checks the tags, and notes where the values of each field are. The second converts the values in
  * the order of the schema.
  */
-import { ByteReader, floatIn, narrowed } from '../bytes.ts'
+import { ByteReader, floatIn, narrowed, VARINT_BYTES_MAX } from '../bytes.ts'
 import { type Data, objectReader, type ReadObject, type ReadPart } from '../objects.ts'
 import { hide, put } from '../properties.ts'
 import type { Style } from '../schema.ts'
@@ -13,6 +13,7 @@ import { Typed } from '../typed.ts'
 import { hasSpecialForm, isStructPart, toStandardJson } from './standard-json.ts'
 import {
   camelCase,
+  FIXED_64,
   type Field,
   fieldOf,
   GROUP_START,
@@ -23,6 +24,7 @@ import {
   optionOf,
   SIZED,
   unquoted,
+  VARINT,
 } from './types.ts'
 import {
   DEPTH_MAX,
@@ -42,17 +44,19 @@ const JSON_VALUE = 'google.protobuf.Value'
 const NOTHING = Buffer.alloc(0)
 const ZEROS = Buffer.alloc(8)
 /** Fields with lower numbers are found in an array. */
-const LOW_NUMBERS = 64
+const LOW_NUMBERS = 32
 
 /**
- * The notes of the first pass, in a stack that has a frame for each open message. A frame begins
- * with the first and the last mark of each field, and the member that is set in each oneof. Its
- * marks follow. A mark has the start and the end of a value, and the next mark of its field or 0.
- * Decoding calls no code of the program, so all decoders can share the stack.
+ * The notes of the first pass, in a stack that has a frame for each open message. A frame has a
+ * mark for each field, then the member that is set in each oneof, and then further marks. A mark
+ * has the start and the end of a value, and the next mark of its field or 0. The start is 0 if the
+ * field is absent. Decoding calls no code of the program, so all decoders can share the stack.
  */
 const INITIAL_NOTES = new Int32Array(8192)
-const stack = { notes: INITIAL_NOTES, top: 0 }
+const stack = { notes: INITIAL_NOTES, top: 1 }
 const [START, END, NEXT, MARK_SIZE] = [0, 1, 2, 3]
+/** The first mark of a field also has the place of the last one. */
+const [LAST, HEAD_SIZE] = [3, 4]
 
 function reserve(count: number): number {
   const at = stack.top
@@ -65,16 +69,23 @@ function reserve(count: number): number {
   return at
 }
 
-/** `head` is the place of the field's first mark, and that of its last mark follows. */
 function addMark(head: number, start: number, end: number): void {
-  const mark = reserve(MARK_SIZE)
+  const mark = stack.notes[head + START] === 0 ? head : appendMark(head)
   const { notes } = stack
   notes[mark + START] = start
   notes[mark + END] = end
   notes[mark + NEXT] = 0
-  notes[notes[head] === 0 ? head : notes[head + 1]! + NEXT] = mark
-  notes[head + 1] = mark
+  notes[head + LAST] = mark
 }
+
+function appendMark(head: number): number {
+  const mark = reserve(MARK_SIZE)
+  stack.notes[stack.notes[head + LAST]! + NEXT] = mark
+  return mark
+}
+
+/** Returns 0 if the field is absent. */
+const firstMark = (head: number): number => (stack.notes[head + START] === 0 ? 0 : head)
 
 /** Limits the input to the value of a mark. */
 function focus(input: ByteReader, mark: number): ByteReader {
@@ -83,9 +94,9 @@ function focus(input: ByteReader, mark: number): ByteReader {
   return input
 }
 
-function marksFrom(first: number): number[] {
+function marksOf(head: number): number[] {
   const marks: number[] = []
-  for (let mark = first; mark !== 0; mark = stack.notes[mark + NEXT]!) marks.push(mark)
+  for (let mark = firstMark(head); mark !== 0; mark = stack.notes[mark + NEXT]!) marks.push(mark)
   return marks
 }
 
@@ -105,7 +116,8 @@ export class MessageDecoder {
   }
 
   readonly #slots = new Map<number, Slot>()
-  readonly #lowSlots: (Slot | undefined)[] = []
+  readonly #lowSlots: readonly (Slot | undefined)[]
+  readonly #fieldCount: number
   readonly #headerSize: number
   readonly #build: ReadObject
 
@@ -119,21 +131,26 @@ export class MessageDecoder {
   private constructor(message: Message, style: Style, writer: Message) {
     const fields = [...message.fields, ...((style === 'json' && message.added) || [])]
     const oneofs = new Map<string, number>()
-    const placeOf = (oneof: string) => oneofs.getOrInsert(oneof, 2 * fields.length + oneofs.size)
+    const placeOf = (oneof: string) =>
+      oneofs.getOrInsert(oneof, HEAD_SIZE * fields.length + oneofs.size)
     const parts = fields.map((field, at) => {
       const oneof = field.oneof === undefined ? 0 : placeOf(field.oneof)
       this.#slots.getOrInsert(field.number, {
         field,
         wireType: wireTypeOf(field),
-        head: 2 * at,
+        head: HEAD_SIZE * at,
         oneof,
       })
       const written = (writer !== message && fieldOf(writer, field.number)) || field
-      return partOf(message, field, written, style, 2 * at)
+      return partOf(message, field, written, style, HEAD_SIZE * at)
     })
-    for (let number = 0; number < LOW_NUMBERS; number++)
-      this.#lowSlots.push(this.#slots.get(number))
-    this.#headerSize = 2 * fields.length + oneofs.size
+    const lowCount = fields.reduce(
+      (max, { number }) => Math.max(max, Math.min(number + 1, LOW_NUMBERS)),
+      0,
+    )
+    this.#lowSlots = Array.from({ length: lowCount }, (_, number) => this.#slots.get(number))
+    this.#fieldCount = fields.length
+    this.#headerSize = HEAD_SIZE * fields.length + oneofs.size
     this.#build = objectReader(parts)
   }
 
@@ -144,7 +161,7 @@ export class MessageDecoder {
       return this.read(new ByteReader(bytes, start), depth)
     } finally {
       stack.top = top
-      if (top === 0) stack.notes = INITIAL_NOTES
+      if (top === 1) stack.notes = INITIAL_NOTES
     }
   }
 
@@ -153,7 +170,9 @@ export class MessageDecoder {
     if (depth > DEPTH_MAX) throw new Error(`the data has more than ${DEPTH_MAX} levels`)
     const frame = reserve(this.#headerSize)
     const { notes, top } = stack
-    for (let at = frame; at < top; at++) notes[at] = 0
+    let at = frame
+    for (let left = this.#fieldCount; left > 0; left--, at += HEAD_SIZE) notes[at + START] = 0
+    for (; at < top; at++) notes[at] = 0
     this.#scan(input, frame)
     const data = this.#build(input, depth + 1, frame)
     stack.top = frame
@@ -161,26 +180,50 @@ export class MessageDecoder {
   }
 
   #scan(input: ByteReader, frame: number): void {
-    while (input.offset < input.end) {
-      const tag = readTag(input)
+    const { bytes, end: limit } = input
+    const lowSlots = this.#lowSlots
+    for (let at = input.offset; at < limit;) {
+      let tag = bytes[at]!
+      let start = at + 1
+      let end = tag >= 8 && tag < 0x80 && start < limit ? usualEnd(bytes, tag & 7, start, limit) : 0
+      if (end > 0 && end <= limit) {
+        if ((tag & 7) === SIZED) start++
+        at = end
+      } else {
+        input.offset = at
+        tag = readTag(input) | 0
+        start = (tag & 7) === GROUP_START ? input.offset : skipValue(input, tag & 7)
+        end = (tag & 7) === GROUP_START ? skipGroup(input) : input.offset
+        at = input.offset
+      }
       const number = tag >>> 3
       const wireType = tag & 7
-      const start = wireType === GROUP_START ? input.offset : skipValue(input, wireType)
-      const end = wireType === GROUP_START ? skipGroup(input) : input.offset
-      const slot = number < LOW_NUMBERS ? this.#lowSlots[number] : this.#slots.get(number)
+      const slot = number < lowSlots.length ? lowSlots[number] : this.#slots.get(number)
       if (slot === undefined) continue
       if (slot.oneof !== 0) choose(slot, frame)
       if (wireType === slot.wireType) addMark(frame + slot.head, start, end)
-      else addOtherMarks(input, slot, frame + slot.head, wireType, start, end)
+      else {
+        input.offset = at
+        addOtherMarks(input, slot, frame + slot.head, wireType, start, end)
+      }
     }
   }
+}
+
+/** A shortcut for `skipValue`, which returns the end of the value, or else 0. */
+function usualEnd(bytes: Buffer, wireType: number, start: number, limit: number): number {
+  if (wireType === SIZED) return bytes[start]! < 0x80 ? start + 1 + bytes[start]! : 0
+  if (wireType !== VARINT) return wireType === FIXED_64 ? start + 8 : 0
+  let last = start
+  while (last < limit && bytes[last]! >= 0x80) last++
+  return last - start < VARINT_BYTES_MAX ? last + 1 : 0
 }
 
 /** If a oneof has several members set, the last one wins. */
 function choose({ head, oneof }: Slot, frame: number): void {
   const { notes } = stack
   const before = notes[frame + oneof]! - 1
-  if (before >= 0 && before !== head) notes[frame + before] = 0
+  if (before >= 0 && before !== head) notes[frame + before + START] = 0
   notes[frame + oneof] = head + 1
 }
 
@@ -280,15 +323,15 @@ const lastReader =
   (head: number, convert: Convert, absent: ReadField): ReadField =>
   (input, depth, frame, data) => {
     const { notes } = stack
-    if (notes[frame + head] === 0) return absent(input, depth, frame, data)
-    return convert(focus(input, notes[frame + head + 1]!), depth)
+    if (notes[frame + head + START] === 0) return absent(input, depth, frame, data)
+    return convert(focus(input, notes[frame + head + LAST]!), depth)
   }
 
 /** The occurrences of a message are merged. */
 const messageReader =
   (head: number, convert: Convert, absent: ReadField): ReadField =>
   (input, depth, frame, data) => {
-    const first = stack.notes[frame + head]!
+    const first = firstMark(frame + head)
     if (first === 0) return absent(input, depth, frame, data)
     const isSplit = stack.notes[first + NEXT] !== 0
     return convert(isSplit ? concatenated(input, first) : focus(input, first), depth)
@@ -296,14 +339,14 @@ const messageReader =
 
 const concatenated = (input: ByteReader, first: number): ByteReader =>
   new ByteReader(
-    Buffer.concat(marksFrom(first).map((mark) => focus(input, mark).take(input.leftBytes))),
+    Buffer.concat(marksOf(first).map((mark) => focus(input, mark).take(input.leftBytes))),
   )
 
 const listReader =
   (head: number, convert: Convert): ReadField =>
   (input, depth, frame) => {
     const items: unknown[] = []
-    for (let mark = stack.notes[frame + head]!; mark !== 0; mark = stack.notes[mark + NEXT]!) {
+    for (let mark = firstMark(frame + head); mark !== 0; mark = stack.notes[mark + NEXT]!) {
       items.push(convert(focus(input, mark), depth))
     }
     return items
@@ -313,7 +356,7 @@ const mapReader =
   (head: number, convert: Convert): ReadField =>
   (input, depth, frame) => {
     const entries: Data = {}
-    for (let mark = stack.notes[frame + head]!; mark !== 0; mark = stack.notes[mark + NEXT]!) {
+    for (let mark = firstMark(frame + head); mark !== 0; mark = stack.notes[mark + NEXT]!) {
       const { key, value } = convert(focus(input, mark), depth) as Data
       put(entries, key as string, value)
     }
@@ -323,7 +366,7 @@ const mapReader =
 const fitting =
   (head: number, fit: Fit, read: ReadField): ReadField =>
   (input, depth, frame, data) => {
-    const marks = marksFrom(stack.notes[frame + head]!)
+    const marks = marksOf(frame + head)
     fit.checkCount(marks.length)
     for (const mark of marks) fit.checkValue(focus(input, mark))
     return read(input, depth, frame, data)
@@ -336,8 +379,7 @@ const extensionReader =
     const value = read(input, depth, frame, data)
     if (value === undefined) return
     put(data, name, new Typed(undefined, value))
-    if (stack.notes[frame + head] !== 0)
-      put(data, `[${name.slice(1)}]`, new Typed(value, undefined))
+    if (firstMark(frame + head) !== 0) put(data, `[${name.slice(1)}]`, new Typed(value, undefined))
   }
 
 function zeroReader(field: Field, style: Style, convert: Convert): ReadField {
