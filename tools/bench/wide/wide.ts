@@ -1,7 +1,9 @@
 /** Times each feature beside its peer, and lists the worst ratio first. */
 import { type BenchmarkContext, labeled, type Results } from '../harness/benchmark.ts'
+import { brokerRows, compactionRows } from './broker.ts'
 import { codecRows } from './codecs.ts'
 import { commandRows, consoleRows } from './commands.ts'
+import { objectStoreRows } from './object-store.ts'
 import { queueRows } from './queue.ts'
 import { type Rows, type Timing, timeRow } from './rows.ts'
 import { streamRows } from './streams.ts'
@@ -9,6 +11,9 @@ import { tableRows } from './tables.ts'
 
 /** Each group of rows has a file in this folder. */
 export const GROUPS: Readonly<Record<string, Rows>> = {
+  broker: brokerRows,
+  compaction: compactionRows,
+  'object-store': objectStoreRows,
   codecs: codecRows,
   queue: queueRows,
   commands: commandRows,
