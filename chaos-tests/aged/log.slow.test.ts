@@ -288,7 +288,7 @@ describe('an aged log', () => {
     const { log, clock, disk } = bench
     disk.flip(`${FIRST}.txnindex`, 20)
     log.retention.noteHighWatermark(100)
-    const cleaner = new Cleaner({ clock, checkpoint })
+    const cleaner = new Cleaner({ clock, random: new SimRandom(0), checkpoint })
     assert.equal((await bench.run(cleaner.clean(log, clock.nowMs()))).isComplete, false)
     await bench.scheduler.runFor(5000)
     assert.ok((await bench.run(cleaner.clean(log, clock.nowMs()))).droppedRecords > 0)
@@ -324,9 +324,11 @@ describe('an aged log', () => {
     const { log, clock } = bench
     log.retention.noteHighWatermark(12_000)
     let droppedRecords = -1
-    void new Cleaner({ clock, checkpoint }).clean(log, clock.nowMs()).then((result) => {
-      droppedRecords = result.droppedRecords
-    })
+    void new Cleaner({ clock, random: new SimRandom(0), checkpoint })
+      .clean(log, clock.nowMs())
+      .then((result) => {
+        droppedRecords = result.droppedRecords
+      })
     for (let offset = 1; droppedRecords < 0; offset = (offset + 1234) % 12_000) {
       assert.equal(bench.read(offset), offset)
       const isKept = bench.read(offset - 1) === offset - 1

@@ -1,6 +1,7 @@
 /** Checks the topic that a restore writes to, and explains how to create or change it. */
 
 import { UserError } from '../../base/errors.ts'
+import { realRandom } from '../../base/real/random.ts'
 import { commandOf } from '../../base/shell-command.ts'
 import {
   CLUSTER_AUTHORIZATION_FAILED,
@@ -114,7 +115,8 @@ function obstaclesOf(
 }
 
 function keyMapFor(count: number): KeyMap {
-  return new KeyMap(Math.min(2 ** Math.ceil(Math.log2(2 * count + 16)), KEY_SLOTS_MAX))
+  const slotCount = Math.min(2 ** Math.ceil(Math.log2(2 * count + 16)), KEY_SLOTS_MAX)
+  return new KeyMap(slotCount, 0, realRandom)
 }
 
 /** In a compacted topic, a restored record replaces the current value of its key. */

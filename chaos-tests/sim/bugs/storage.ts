@@ -120,8 +120,8 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'compact-newest-record',
     name: 'compaction removes the newest record of a key',
-    file: 'storage/log/compaction/batch-cleaner.js',
-    mutation: rewrite(' < ', ' <= '),
+    file: 'storage/log/compaction/key-map.js',
+    mutation: rewrite('Math.min', 'Math.max'),
     faults: ['kill'],
   },
   {

@@ -98,6 +98,8 @@ export class BatchCleaner {
   tombstonesExpireMs = Number.POSITIVE_INFINITY
   readonly #options: BatchCleanerOptions
   readonly #cursor = new RecordCursor()
+  readonly #kept = new Scratch()
+  readonly #rebuilt = new Scratch()
 
   constructor(options: BatchCleanerOptions) {
     this.#options = options
@@ -116,8 +118,7 @@ export class BatchCleaner {
       const cursor = this.#cursor
       const offset = baseOffset + cursor.offsetDelta
       if (cursor.keyLength < 0 || offset < startOffset) continue
-      const key = records.subarray(cursor.keyStart, cursor.keyStart + cursor.keyLength)
-      if (!map.set(key, offset)) return false
+      if (!map.set(records, offset, cursor.keyStart, cursor.keyLength)) return false
     }
     return true
   }
@@ -144,14 +145,15 @@ export class BatchCleaner {
     }
     const { slices } = this.#options
     const records = this.#open(source, position)
-    const kept = new Uint8Array(count)
+    const baseOffset = baseOffsetAt(source, position)
+    const kept = this.#kept.take(count).fill(0)
     let keptCount = 0
     let hasTombstone = false
     for (let index = 0; index < count; index++) {
       // Check at the first record too, because decompression may have used up the slice.
       if (index % RECORDS_PER_SLICE_CHECK === 0 && slices.isOver()) await slices.rest()
       this.#step(position)
-      if (!isControl && !this.#stays(records, source, position)) continue
+      if (!isControl && !this.#stays(records, baseOffset, horizon)) continue
       kept[index] = 1
       keptCount++
       if (this.#cursor.valueLength < 0 && this.#cursor.keyLength >= 0) hasTombstone = true
@@ -177,7 +179,7 @@ export class BatchCleaner {
     // Yield first, because the batch may have to be compressed.
     if (slices.isOver()) await slices.rest()
     const deleteHorizonMs = isFirstSight ? newHorizon : undefined
-    const batch = rebuildBatch(source, position, { records, kept, deleteHorizonMs })
+    const batch = rebuildBatch(source, position, { records, kept, deleteHorizonMs }, this.#rebuilt)
     sink.write(batch, 0, batch.length)
   }
 
@@ -214,18 +216,15 @@ export class BatchCleaner {
   }
 
   /** Whether the current record is the latest for its key and is not an expired tombstone. */
-  #stays(records: Buffer, source: Buffer, position: number): boolean {
+  #stays(records: Buffer, baseOffset: number, horizon: number | undefined): boolean {
     const { map, endOffset, deletionsNowMs } = this.#options
     const cursor = this.#cursor
-    const offset = baseOffsetAt(source, position) + cursor.offsetDelta
+    const offset = baseOffset + cursor.offsetDelta
     if (offset >= endOffset) return true
     // A record without a key was written before compaction was enabled. Nothing supersedes it.
     if (cursor.keyLength < 0) return true
-    const key = records.subarray(cursor.keyStart, cursor.keyStart + cursor.keyLength)
-    // Mutation test: compact-newest-record
-    if (offset < map.get(key)) return false
+    if (map.isSuperseded(records, offset, cursor.keyStart, cursor.keyLength)) return false
     if (cursor.valueLength >= 0) return true
-    const horizon = deleteHorizonAt(source, position)
     // Mutation test: drop-fresh-tombstone
     if (horizon === undefined || deletionsNowMs < horizon) return true
     this.#noteGone(offset)
@@ -260,6 +259,17 @@ export class BatchCleaner {
     if (last === undefined) return false
     if (last.lastDataOffset >= 0) return lastOffsetAt(source, position) === last.lastDataOffset
     return isControlAt(source, position) && producerEpochAt(source, position) === last.producerEpoch
+  }
+}
+
+/** Memory that all batches of a pass use in turn, because allocations cause full collections. */
+class Scratch {
+  #buffer = Buffer.alloc(0)
+
+  /** Returns bytes of undefined content, which are valid until the next call. */
+  take(sizeBytes: number): Buffer {
+    if (sizeBytes > this.#buffer.length) this.#buffer = Buffer.allocUnsafeSlow(sizeBytes)
+    return this.#buffer.subarray(0, sizeBytes)
   }
 }
 
@@ -366,15 +376,20 @@ export interface Rebuild {
 /**
  * Rebuilds the batch at `position` from its retained records, of which there must be at least one.
  */
-function rebuildBatch(source: Buffer, position: number, rebuild: Rebuild): Buffer {
+function rebuildBatch(
+  source: Buffer,
+  position: number,
+  rebuild: Rebuild,
+  scratch: Scratch,
+): Buffer {
   const { records, kept, deleteHorizonMs } = rebuild
   const baseTimestamp = baseTimestampAt(source, position)
-  const target = Buffer.allocUnsafe(recordsBytesMax(records, kept, deleteHorizonMs))
+  const target = scratch.take(RECORDS_AT + recordsBytesMax(records, kept, deleteHorizonMs))
   const cursor = new RecordCursor()
   cursor.reset(records, 0, records.length)
   let maxTimestamp = NO_TIMESTAMP
   let count = 0
-  let at = 0
+  let at = RECORDS_AT
   for (let index = 0; index < kept.length; index++) {
     const isThere = cursor.next()
     assert(isThere, 'the records were validated')
@@ -414,17 +429,19 @@ function writeRebased(
   return at + records.copy(target, at, cursor.restStart, cursor.end)
 }
 
+/** Completes a batch whose records are in `plain`, after the space for its header. */
 function frame(
   source: Buffer,
   position: number,
-  records: Buffer,
+  plain: Buffer,
   fields: { count: number; maxTimestamp: number; deleteHorizonMs: number | undefined },
 ): Buffer {
   const codec = CODECS[attributesAt(source, position) & CODEC_MASK]!
-  const body = compress(codec, records)
-  const batch = Buffer.allocUnsafe(RECORDS_AT + body.length)
-  source.copy(batch, 0, position, position + RECORDS_AT)
-  body.copy(batch, RECORDS_AT)
+  source.copy(plain, 0, position, position + RECORDS_AT)
+  const batch =
+    codec === 'none'
+      ? plain
+      : Buffer.concat([plain.subarray(0, RECORDS_AT), compress(codec, plain.subarray(RECORDS_AT))])
   const horizonBit = fields.deleteHorizonMs === undefined ? 0 : DELETE_HORIZON_BIT
   const attributes = (attributesAt(source, position) & KNOWN_ATTRIBUTES) | horizonBit
   const hasAppendTime = isLogAppendTimeAt(source, position)

@@ -63,7 +63,7 @@ function setUp(options: { mapBytesMax?: number; stepMs?: number } = {}) {
   const { stepMs, ...rest } = options
   const clock = new SteppingClock(stepMs)
   const checkpoint = new Checkpoint()
-  const cleaner = new Cleaner({ clock, checkpoint, ...rest })
+  const cleaner = new Cleaner({ clock, random: new SimRandom(SEED), checkpoint, ...rest })
   return { clock, checkpoint, cleaner, log: new MemoryLog() }
 }
 
@@ -325,7 +325,13 @@ describe('storage/log/compaction/cleaner', () => {
     for (const restarts of [false, true]) {
       const { log, clock, checkpoint } = setUp()
       let isInSync = false
-      const start = () => new Cleaner({ clock, checkpoint, areAllInSync: () => isInSync })
+      const start = () =>
+        new Cleaner({
+          clock,
+          random: new SimRandom(SEED),
+          checkpoint,
+          areAllInSync: () => isInSync,
+        })
       let cleaner = start()
       log.config = { ...log.config, maxCompactionLagMs: DAY_MS }
       log.append(['a', '1'], ['b', '1'], ['a', null])

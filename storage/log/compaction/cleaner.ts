@@ -15,6 +15,7 @@
 import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { CorruptionError } from '../../../base/errors.ts'
+import type { Random } from '../../../base/random.ts'
 import { Slices } from '../../../base/slices.ts'
 import {
   batchSizeAt,
@@ -140,7 +141,7 @@ const MAP_BYTES_MAX = 32 * 1024 * 1024
 const MAP_PLACES_MIN = 1024
 /** Approximate minimum size of a keyed record. An undersized map only ends a pass early. */
 const RECORD_BYTES_MIN = 12
-const READ_BYTES = 256 * 1024
+const READ_BYTES = 1024 * 1024
 /** Size of the write buffer. Small batches have a high per-batch cost, so it is kept small. */
 const WRITE_BYTES = 32 * 1024
 /** Limits the segments merged into one, because renaming more files would take too long. */
@@ -153,6 +154,7 @@ const REPLICA_WAIT_MS_MAX = 30 * 86_400_000
 
 export interface CleanerOptions {
   readonly clock: Clock
+  readonly random: Random
   readonly checkpoint: CleanerCheckpoint
   /** Maximum memory for the map of each key's latest offset. */
   readonly mapBytesMax?: number
@@ -258,7 +260,7 @@ export class Cleaner {
         need,
         tally,
         slices: new Slices(this.#options.clock),
-        places: this.#placesFor(need),
+        map: new KeyMap(this.#placesFor(need), need.firstDirtyOffset, this.#options.random),
         isStopped: () => this.#options.isStopped?.() ?? false,
         areAllInSync: () => this.#options.areAllInSync?.(log) ?? true,
       })
@@ -274,7 +276,8 @@ export class Cleaner {
   }
 
   #placesFor(need: CleaningNeed): number {
-    const wanted = need.dirtyBytes / RECORD_BYTES_MIN / 0.9
+    const offsets = need.endOffset - need.firstDirtyOffset
+    const wanted = Math.min(need.dirtyBytes / RECORD_BYTES_MIN, offsets + 1) / 0.9
     const places = 2 ** Math.ceil(Math.log2(Math.max(MAP_PLACES_MIN, wanted)))
     return Math.min(places, this.#placesMax)
   }
@@ -286,7 +289,7 @@ interface PassDeps {
   readonly log: CleanableLog
   readonly need: CleaningNeed
   readonly slices: Slices
-  readonly places: number
+  readonly map: KeyMap
   readonly tally: CleaningTally
   isStopped(): boolean
   areAllInSync(): boolean
@@ -329,18 +332,17 @@ class Pass implements AbortedSource {
   async run(nowMs: number): Promise<{ endOffset: number; tombstonesExpireMs: number }> {
     const { firstDirtyOffset, endOffset, dirtyBytes } = this.#deps.need
     const log = this.#log
-    const map = new KeyMap(this.#deps.places)
     const mapped = log.compaction.closedSegments().filter(({ baseOffset, nextOffset }) => {
       return baseOffset < endOffset && nextOffset > firstDirtyOffset
     })
-    const reading = this.#batchCleaner(map, firstDirtyOffset, endOffset, nowMs)
+    const reading = this.#batchCleaner(firstDirtyOffset, endOffset, nowMs)
     const mapEnd = await this.#fillMap(reading, mapped)
     this.#deps.tally.readBytes = 0 // The rewrite reads the same bytes again, so count them once.
     const hasProgress = mapEnd > firstDirtyOffset || dirtyBytes === 0
     assert(hasProgress && mapEnd <= endOffset, 'a pass makes progress')
     const segments = log.compaction.closedSegments().filter(({ baseOffset }) => baseOffset < mapEnd)
     const start = segments[0]?.baseOffset ?? mapEnd
-    const writing = this.#batchCleaner(map, start, mapEnd, nowMs)
+    const writing = this.#batchCleaner(start, mapEnd, nowMs)
     for (const group of groupSegments(segments, log)) {
       writing.lastOfProducers = log.compaction.lastOfProducers()
       writing.producersExpiredToMs = log.compaction.producersExpiredToMs()
@@ -350,10 +352,10 @@ class Pass implements AbortedSource {
     return { endOffset: mapEnd, tombstonesExpireMs: writing.tombstonesExpireMs }
   }
 
-  #batchCleaner(map: KeyMap, start: number, end: number, nowMs: number): BatchCleaner {
+  #batchCleaner(start: number, end: number, nowMs: number): BatchCleaner {
     const { deleteRetentionMs, markerRetentionMs } = this.#log.config
     return new BatchCleaner({
-      map,
+      map: this.#deps.map,
       slices: this.#deps.slices,
       transactions: new CleanedTransactions(this, start),
       startOffset: start,
@@ -394,22 +396,28 @@ class Pass implements AbortedSource {
     const writer = new Writer(cleaned, this.#deps.tally)
     const before = cleaner.deletionsGoneTo
     let syncedBytes = 0
+    let syncing: Promise<void> | undefined
     try {
       for (const segment of group) {
         await this.#eachBatch(segment, async (buffer, position) => {
           await cleaner.cleanBatch(buffer, position, writer)
           if (cleaned.sizeBytes - syncedBytes >= SYNC_BYTES) {
             syncedBytes = cleaned.sizeBytes
-            await cleaned.sync()
+            await syncing
+            syncing = cleaned.sync()
+            // The pass continues meanwhile, and gets any error when it awaits this fsync.
+            syncing.catch(() => {})
           }
           return true
         })
       }
       writer.flush()
+      await syncing
       // If a replica was added or left the ISR, abort so that the next pass keeps the tombstones.
       const isMissed = cleaner.deletionsGoneTo > before && !this.#deps.areAllInSync()
       if (isMissed && this.#dropsTombstones) throw new LogChanged()
     } catch (error) {
+      await Promise.allSettled([syncing])
       await log.compaction.discardCleaned(cleaned)
       throw error
     }

@@ -3,32 +3,52 @@ import { SimRandom } from '../../../base/sim/random.ts'
 import { SEED } from '../../../base/testing/test-run.ts'
 import { KeyMap } from './key-map.ts'
 
+/** The arguments for a record whose key is surrounded by other bytes. */
+const recordOf = (key: number, offset: number) =>
+  [Buffer.from(`${offset % 10}key ${key}${offset}`), offset, 1, `key ${key}`.length] as const
+
 describe('storage/log/compaction/key-map', () => {
-  it('keeps the largest offset of each key, until it is 90% full', () => {
+  it('knows which records are superseded, within and around its bitmap, until it is 90% full', () => {
     const random = new SimRandom(SEED)
-    const map = new KeyMap(1024)
-    const model = new Map<number, number>()
-    let refused = 0
-    for (let step = 0; step < 20_000; step++) {
-      const key = random.below(1200)
-      const offset = random.below(1_000_000)
-      const isTaken = map.set(Buffer.from(`key ${key}`), offset)
-      assert.equal(isTaken, model.has(key) || model.size < 921, `seed ${SEED}`)
-      if (isTaken) model.set(key, Math.max(offset, model.get(key) ?? 0))
-      else refused++
+    const startOffset = 2 ** 40
+    const map = new KeyMap(1024, startOffset, random)
+    const latest = new Map<number, number>()
+    // The bitmap covers 8,192 offsets, and the records arrive in any order.
+    const records = Array.from({ length: 20_000 }, (_, at) => ({
+      key: random.below(1200),
+      offset: startOffset - 1000 + at,
+      order: random.unit(),
+    })).sort((a, b) => a.order - b.order)
+    let rejected = 0
+    for (const { key, offset } of records) {
+      if (offset < startOffset) continue
+      const isAdded = map.set(...recordOf(key, offset))
+      assert.equal(isAdded, latest.has(key) || latest.size < 921, `seed ${SEED}`)
+      if (isAdded) latest.set(key, Math.max(offset, latest.get(key) ?? 0))
+      else rejected++
     }
-    assert.ok(refused > 0)
+    assert.ok(rejected > 0)
     assert.equal(map.size, 921)
-    for (let key = 0; key < 1200; key++) {
-      assert.equal(map.get(Buffer.from(`key ${key}`)), model.get(key) ?? -1, `seed ${SEED}`)
+    for (const { key, offset } of records) {
+      assert.equal(map.get(Buffer.from(`key ${key}`)), latest.get(key) ?? -1, `seed ${SEED}`)
+      const isSuperseded = map.isSuperseded(...recordOf(key, offset))
+      assert.equal(isSuperseded, offset < (latest.get(key) ?? -1), `seed ${SEED}`)
     }
   })
 
   it('distinguishes the empty key and offset 0 from a free slot', () => {
-    const map = new KeyMap(16)
+    const map = new KeyMap(16, 0, new SimRandom(SEED))
     assert.equal(map.get(Buffer.alloc(0)), -1)
     assert.ok(map.set(Buffer.alloc(0), 0))
     assert.equal(map.get(Buffer.alloc(0)), 0)
     assert.equal(map.get(Buffer.alloc(1)), -1)
+  })
+
+  it('lets only a later record supersede one, and does so immediately', () => {
+    const map = new KeyMap(16, 0, new SimRandom(SEED))
+    assert.ok(map.set(...recordOf(1, 5)) && map.set(...recordOf(1, 5)))
+    assert.equal(map.isSuperseded(...recordOf(1, 5)), false)
+    assert.ok(map.set(...recordOf(1, 6)))
+    assert.equal(map.isSuperseded(...recordOf(1, 5)), true)
   })
 })

@@ -1,91 +1,152 @@
 /**
  * The compaction key map: each key's latest offset in the dirty section, in preallocated memory.
  *
- * A key is represented by the first 16 bytes of its SHA-256, so collisions are too unlikely to drop
- * another key's record. The table uses open addressing and never removes entries.
+ * A key is represented by its 128-bit SipHash under a secret of this map, so a collision that drops
+ * another key's record is too unlikely to happen, and a producer cannot search for one. The table
+ * uses open addressing and never removes entries. A bitmap notes each offset that a later one has
+ * replaced, so the records that were added need no second lookup.
  *
  * Invariant: at least a tenth of the slots are free, so every probe sequence terminates.
  */
-import { hash } from 'node:crypto'
 import { assert } from '../../../base/assert.ts'
+import type { Random } from '../../../base/random.ts'
+import { DIGEST_WORDS, SECRET_BYTES, SipHash } from './siphash.ts'
 
-const WORDS = 4
-/** Size of one slot: four 32-bit words of the key's hash, plus the offset. */
-export const KEY_MAP_PLACE_BYTES = 24
+/** A slot has the key's hash and then its offset, so that a lookup usually reads one cache line. */
+const SLOT_BYTES = 24
+const SLOT_WORDS = SLOT_BYTES / 4
+const SLOT_DOUBLES = SLOT_BYTES / 8
+const OFFSET_AT = SLOT_DOUBLES - 1
+/** The memory for one slot, with its byte of the bitmap. */
+export const KEY_MAP_PLACE_BYTES = SLOT_BYTES + 1
 const LOAD_MAX = 0.9
+/** Entries are inserted in groups, because nearly every one of them misses the processor's cache. */
+const PENDING_MAX = 64
 
 export class KeyMap {
+  readonly #hasher: SipHash
   readonly #words: Int32Array
-  /** Stores offset + 1, so that 0 marks a free slot. */
-  readonly #offsets: Float64Array
+  /** The same memory. A slot stores offset + 1, so that 0 marks a free one. */
+  readonly #doubles: Float64Array
+  /** One bit for each of the first offsets from `#startOffset` on. */
+  readonly #superseded: Uint8Array
+  readonly #startOffset: number
   readonly #mask: number
   readonly #sizeMax: number
   #size = 0
+  /** The hashes and offsets of the entries that have not been inserted yet. */
+  readonly #digests = new Int32Array(PENDING_MAX * DIGEST_WORDS)
+  readonly #offsets = new Float64Array(PENDING_MAX)
+  #pendingCount = 0
+  /** Receives the words that are read only to bring them into the cache. */
+  readonly #fetched = new Int32Array(PENDING_MAX)
 
-  /** `slotCount` is the number of slots in the hash table, and must be a power of two. */
-  constructor(slotCount: number) {
+  /** `slotCount` must be a power of two. No offset below `startOffset` is added. */
+  constructor(slotCount: number, startOffset: number, random: Random) {
     assert(
       slotCount >= 16 && (slotCount & (slotCount - 1)) === 0,
       'the slot count is a power of two',
     )
-    this.#words = new Int32Array(slotCount * WORDS)
-    this.#offsets = new Float64Array(slotCount)
+    this.#hasher = new SipHash(random.bytes(SECRET_BYTES))
+    this.#words = new Int32Array(slotCount * SLOT_WORDS)
+    this.#doubles = new Float64Array(this.#words.buffer)
+    this.#superseded = new Uint8Array(slotCount)
+    this.#startOffset = startOffset
     this.#mask = slotCount - 1
     this.#sizeMax = Math.floor(slotCount * LOAD_MAX)
   }
 
   get size(): number {
+    this.#settle()
     return this.#size
   }
 
-  /** Returns false, without changing anything, if the key is new and the map is full. */
-  set(key: Uint8Array, offset: number): boolean {
-    assert(offset >= 0)
-    const place = this.#find(key)
-    if (place >= 0) {
-      // Keep the highest offset, in case a truncation made offsets arrive out of order.
-      this.#offsets[place] = Math.max(this.#offsets[place]!, offset + 1)
-      return true
-    }
-    if (this.#size >= this.#sizeMax) return false
-    const free = ~place
-    for (let i = 0; i < WORDS; i++) this.#words[free * WORDS + i] = digest[i]!
-    this.#offsets[free] = offset + 1
-    this.#size++
-    return true
+  /**
+   * Adds the record at `offset`, whose key is bytes[start, start + length). Returns false, without
+   * changing anything, if the key is new and the map is full.
+   */
+  set(bytes: Uint8Array, offset: number, start = 0, length = bytes.length): boolean {
+    assert(offset >= this.#startOffset)
+    const entry = this.#pendingCount++
+    this.#hasher.hash(bytes, start, length, this.#digests, entry * DIGEST_WORDS)
+    this.#offsets[entry] = offset
+    const isSureToFit = this.#size + this.#pendingCount <= this.#sizeMax
+    return (isSureToFit && this.#pendingCount < PENDING_MAX) || this.#settle()
   }
 
   /** Returns the key's latest offset, or -1 if the key is absent. */
-  get(key: Uint8Array): number {
-    const place = this.#find(key)
-    return place < 0 ? -1 : this.#offsets[place]! - 1
+  get(bytes: Uint8Array, start = 0, length = bytes.length): number {
+    this.#settle()
+    this.#hasher.hash(bytes, start, length, this.#digests, 0)
+    return this.#offsetIn(this.#find(0))
   }
 
-  /** Returns the key's slot, or the bitwise complement of the free slot that it would take. */
-  #find(key: Uint8Array): number {
-    readDigest(key)
-    const words = this.#words
-    let place = digest[0]! & this.#mask
-    while (this.#offsets[place] !== 0) {
-      const at = place * WORDS
-      if (
-        words[at] === digest[0] &&
-        words[at + 1] === digest[1] &&
-        words[at + 2] === digest[2] &&
-        words[at + 3] === digest[3]
-      ) {
-        return place
-      }
-      place = (place + 1) & this.#mask
+  /** Whether a later record has the same key. May be false for a record that was never offered. */
+  isSuperseded(bytes: Uint8Array, offset: number, start: number, length: number): boolean {
+    const bit = this.#bitOf(offset)
+    if (bit < 0) return offset < this.get(bytes, start, length)
+    if (this.#pendingCount > 0) this.#settle()
+    return (this.#superseded[bit >>> 3]! & (1 << (bit & 7))) !== 0
+  }
+
+  /** Inserts the pending entries. Returns false if the last one did not fit. */
+  #settle(): boolean {
+    const count = this.#pendingCount
+    this.#pendingCount = 0
+    // These reads do not depend on each other, so the processor waits for all of them at once.
+    for (let entry = 0; entry < count; entry++) {
+      const at = (this.#digests[entry * DIGEST_WORDS]! & this.#mask) * SLOT_WORDS
+      this.#fetched[entry] = this.#words[at]! ^ this.#words[at + SLOT_WORDS - 1]!
     }
-    return ~place
+    let fits = true
+    for (let entry = 0; entry < count; entry++) fits = this.#insert(entry)
+    return fits
   }
-}
 
-/** The hash of the most recently looked up key. */
-const digest = new Int32Array(WORDS)
+  #insert(entry: number): boolean {
+    const offset = this.#offsets[entry]!
+    const slot = this.#find(entry)
+    const known = this.#offsetIn(slot)
+    if (known < 0) {
+      if (this.#size >= this.#sizeMax) return false
+      for (let i = 0; i < DIGEST_WORDS; i++) {
+        this.#words[slot * SLOT_WORDS + i] = this.#digests[entry * DIGEST_WORDS + i]!
+      }
+      this.#size++
+    } else if (known !== offset) {
+      // A truncation can make offsets arrive out of order.
+      // Mutation test: compact-newest-record
+      const bit = this.#bitOf(Math.min(known, offset))
+      if (bit >= 0) this.#superseded[bit >>> 3]! |= 1 << (bit & 7)
+    }
+    this.#doubles[slot * SLOT_DOUBLES + OFFSET_AT] = Math.max(known, offset) + 1
+    return true
+  }
 
-function readDigest(key: Uint8Array): void {
-  const bytes = hash('sha256', key, 'buffer')
-  for (let i = 0; i < WORDS; i++) digest[i] = bytes.readInt32LE(4 * i)
+  /** Returns a negative number if the bitmap does not cover the offset. */
+  #bitOf(offset: number): number {
+    const bit = offset - this.#startOffset
+    return bit < Math.min(8 * this.#superseded.length, 2 ** 32) ? bit : -1
+  }
+
+  /** Returns -1 for a free slot. */
+  #offsetIn(slot: number): number {
+    return this.#doubles[slot * SLOT_DOUBLES + OFFSET_AT]! - 1
+  }
+
+  /** Returns the slot of an entry's key, or the free slot that it would take. */
+  #find(entry: number): number {
+    const digests = this.#digests
+    const words = this.#words
+    const from = entry * DIGEST_WORDS
+    for (let slot = digests[from]! & this.#mask; ; slot = (slot + 1) & this.#mask) {
+      const at = slot * SLOT_WORDS
+      const isMatch =
+        words[at] === digests[from] &&
+        words[at + 1] === digests[from + 1] &&
+        words[at + 2] === digests[from + 2] &&
+        words[at + 3] === digests[from + 3]
+      if (isMatch || this.#offsetIn(slot) < 0) return slot
+    }
+  }
 }

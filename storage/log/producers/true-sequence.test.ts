@@ -122,7 +122,12 @@ class History {
   async #clean(replica: LogFixture): Promise<void> {
     const checkpoint = { firstDirtyOffset: () => undefined, setFirstDirtyOffset() {} }
     const { clock } = replica.host.world
-    const cleaner = new Cleaner({ clock, checkpoint, areAllInSync: () => this.#isInSync })
+    const cleaner = new Cleaner({
+      clock,
+      random: new SimRandom(0),
+      checkpoint,
+      areAllInSync: () => this.#isInSync,
+    })
     await replica.done(cleaner.clean(replica.log, replica.nowMs))
   }
 

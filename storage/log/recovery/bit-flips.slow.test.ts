@@ -233,7 +233,11 @@ async function template(isClean: boolean): Promise<{ files: Files; before: Map<s
   await bench.store.checkpoint()
   const compacted = bench.log('compacted')
   compacted.retention.noteHighWatermark(compacted.syncedOffset)
-  const cleaner = new Cleaner({ clock: bench.clock, checkpoint: bench.store.checkpoints })
+  const cleaner = new Cleaner({
+    clock: bench.clock,
+    random: new SimRandom(0),
+    checkpoint: bench.store.checkpoints,
+  })
   assert.ok((await cleaner.clean(compacted, FIRST_MS)).droppedRecords > 0)
   await bench.store.checkpoint()
   bench.fill(30, 40)

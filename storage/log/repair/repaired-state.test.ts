@@ -99,7 +99,11 @@ class Replicas {
     if (isFollower) this.#compactedTo = log.logEndOffset
     this.steps.push(`compact the ${isFollower ? 'follower' : 'donor'}`)
     const checkpoint = { firstDirtyOffset: () => undefined, setFirstDirtyOffset: () => {} }
-    const cleaner = new Cleaner({ clock: fixture.host.world.clock, checkpoint })
+    const cleaner = new Cleaner({
+      clock: fixture.host.world.clock,
+      random: new SimRandom(0),
+      checkpoint,
+    })
     const nowMs = fixture.nowMs + ++this.#compactions * (log.config.deleteRetentionMs + 1)
     await fixture.done(cleaner.clean(log, nowMs)).catch((error: unknown) => {
       if (!(error instanceof CorruptionError)) throw error

@@ -26,7 +26,7 @@ export interface CleaningOptions {
   readonly mapBytesMax?: number
 }
 
-export interface CleaningDeps extends Pick<StoreContext, 'clock' | 'logger' | 'probe'> {
+export interface CleaningDeps extends Pick<StoreContext, 'clock' | 'random' | 'logger' | 'probe'> {
   readonly checkpoint: CleanerCheckpoint
   logs(): Iterable<PartitionLog>
   watermarkOf(log: PartitionLog): number
@@ -63,6 +63,7 @@ export class Cleaning {
     this.#intervalMs = options.intervalMs ?? INTERVAL_MS
     this.#cleaner = new Cleaner({
       clock,
+      random: deps.random.split('cleaner'),
       checkpoint,
       isStopped: () => this.#isStopped,
       areAllInSync: ({ topic, partition }) => deps.areAllInSync(topic, partition),

@@ -328,6 +328,7 @@ export class ModelDriver {
     await this.#checkpoint()
     const cleaner = new Cleaner({
       clock: this.#bench.clock,
+      random: this.#bench.random.split('cleaner'),
       areAllInSync: () => this.#bench.random.chance(0.8),
       checkpoint: {
         firstDirtyOffset: () => this.#bench.firstDirty,

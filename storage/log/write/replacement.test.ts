@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { StorageError } from '../../../base/errors.ts'
+import { SimRandom } from '../../../base/sim/random.ts'
 import { Cleaner } from '../compaction/cleaner.ts'
 import { StoreFixture } from '../testing/store-fixture.ts'
 
@@ -16,7 +17,8 @@ async function deleteAt(step: number): Promise<boolean> {
     if (steps++ === step) deletion = Promise.resolve().then(() => store.delete('t', 0))
     return undefined
   }
-  const cleaning = new Cleaner({ clock, checkpoint: store.checkpoints }).clean(log, clock.nowMs())
+  const cleaner = new Cleaner({ clock, random: new SimRandom(0), checkpoint: store.checkpoints })
+  const cleaning = cleaner.clean(log, clock.nowMs())
   await fixture.done(cleaning.catch((error) => assert.ok(error instanceof StorageError, error)))
   if (deletion === undefined) return false
   await fixture.done(deletion)
