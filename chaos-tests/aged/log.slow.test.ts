@@ -11,6 +11,7 @@ import { SEED, seeds } from '../../base/testing/test-run.ts'
 import { baseOffsetAt } from '../../base/wire/batch/batch-layout.ts'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { Cleaner } from '../../storage/log/compaction/cleaner.ts'
+import { PAGES_MAX } from '../../storage/log/files/index-pages.ts'
 import { LogShared } from '../../storage/log/files/shared-resources.ts'
 import { DEFAULT_LOG_CONFIG, PartitionLog, ReadPlan } from '../../storage/log/partition-log.ts'
 import { LogProbe } from '../../storage/log/probe.ts'
@@ -64,6 +65,7 @@ class Bench {
   readonly disk = new CountingDisk({ random: new SimRandom(1), scheduler: this.scheduler })
   history!: History
   log!: PartitionLog
+  shared!: LogShared
 
   static async of(history: History) {
     const bench = Object.assign(new Bench(), { history })
@@ -83,6 +85,7 @@ class Bench {
     const { disk, clock } = this
     const probe = new LogProbe()
     const shared = new LogShared(disk, probe, { snapshotBytes: 100_000, recentBytes: 65_536 })
+    this.shared = shared
     shared.producersExpiredToMs = () => clock.nowMs() - DAY_MS
     const { segmentBytes } = this.history
     const config = {
@@ -197,12 +200,27 @@ describe('an aged log', () => {
         assert.equal(bench.read(offset), offset, `seed ${seed}`)
       }
       if (suffix === '.txnindex') {
+        // The cached pages are intact, so the damage shows once other indexes have evicted them.
+        assert.deepEqual(bench.log.abortedRanges(0, 1200), aborted, `seed ${seed}`)
+        for (let page = 0; page < PAGES_MAX; page++)
+          bench.shared.indexPages.load(new Map(), page, (buffer) => buffer.fill(page))
         assert.throws(() => bench.log.abortedRanges(0, 1200), CorruptionError, `seed ${seed}`)
         await bench.scheduler.runFor(5000)
       }
       assert.deepEqual(bench.log.abortedRanges(0, 1200), aborted, `seed ${seed}`)
       assert.deepEqual(bench.log.integrity.doubts, [])
     }
+  })
+
+  it('takes one trip to the thread pool for a lookup by time, once the index is cached', async () => {
+    const bench = await Bench.of({ ...SMALL, batches: 2000, valueBytes: 4000 })
+    await bench.restart()
+    const offsets = Array.from({ length: 18 }, (_, at) => 100 * at + 50)
+    for (const offset of offsets) await bench.offsetAtTimeOf(offset)
+    let trips = 0
+    bench.disk.beforeRead = async () => void trips++
+    for (const offset of offsets) assert.equal(await bench.offsetAtTimeOf(offset + 1), offset + 1)
+    assert.equal(trips, offsets.length)
   })
 
   it('rebuilds a lost index in steps, for the lookup of an old record', async () => {

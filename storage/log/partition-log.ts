@@ -287,12 +287,16 @@ export class PartitionLog implements CleanableLog {
 
   /** Finds the first record below `upTo` whose timestamp is at least `timestampMs`. */
   offsetForTimestamp(timestampMs: number, upTo: number): Promise<FoundOffset | undefined> {
-    return this.#state.shared.searches.run(() => searchTime(this.#state, timestampMs, upTo))
+    return this.#state.shared.searches.run(() =>
+      searchTime({ state: this.#state, reader: this.reader }, timestampMs, upTo),
+    )
   }
 
   /** Finds the first record with the largest timestamp below `upTo`. */
   maxTimestamp(upTo: number): Promise<FoundOffset | undefined> {
-    return this.#state.shared.searches.run(() => searchMaxTimestamp(this.#state, upTo))
+    return this.#state.shared.searches.run(() =>
+      searchMaxTimestamp({ state: this.#state, reader: this.reader }, upTo),
+    )
   }
 
   /**

@@ -9,11 +9,13 @@ import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { Disk, DiskFile } from '../../../base/disk.ts'
 import { isUnreadable, StorageError } from '../../../base/errors.ts'
+import type { Slices } from '../../../base/slices.ts'
 import { RECORDS_AT } from '../../../base/wire/batch/batch-layout.ts'
 import { BatchVerdict } from '../../../base/wire/batch/batch-validation.ts'
 import { Slots } from '../concurrency.ts'
 import type { LogProbe } from '../probe.ts'
 import type { FlushSchedule } from './flush-schedule.ts'
+import { IndexPages } from './index-pages.ts'
 import { RecentMemory } from './recent-memory.ts'
 import { type OnUnreadable, readAround, readBlocks } from './unreadable.ts'
 
@@ -25,7 +27,6 @@ export const OPEN_FILES_MAX = 2000
 const EVICT_AGAIN_AFTER = 1 / 32
 const WINDOW_BYTES = 16_384
 const WINDOW_READ_BYTES = 8192
-const INDEX_PAGE_BYTES = 4096
 
 /** A log writes its batches before this many bytes of them are only in memory. */
 export const WRITE_BYTES_MAX = 262_144
@@ -304,13 +305,6 @@ class HeaderWindow {
   }
 }
 
-/** The page of an index file that was read last. The kernel's page cache keeps all others. */
-interface IndexPage {
-  readonly buffer: Buffer
-  index: object | undefined
-  number: number
-}
-
 /** Updates a log's checkpoints, which must stay consistent with truncations. */
 export interface CheckpointKeeper {
   /**
@@ -368,7 +362,9 @@ export class LogShared {
   readonly coldLookups = new Slots(COLD_LOOKUPS)
   /** Limits the searches by time separately, because one may have to scan a segment. */
   readonly searches = new Slots(COLD_LOOKUPS)
-  readonly indexPage: IndexPage
+  /** Times the searches that need no thread pool. The first one creates it. */
+  searchSlices: Slices | undefined = undefined
+  readonly indexPages: IndexPages
   readonly sizeDivisor: number
   /** Returns the time up to which idle producers have expired. */
   producersExpiredToMs = (): number => Number.NEGATIVE_INFINITY
@@ -386,8 +382,7 @@ export class LogShared {
     this.files = new FileCache(disk, probe, options.openFilesMax)
     this.recent = new RecentMemory(options.recentBytes ?? RECENT_BYTES)
     this.sizeDivisor = options.sizeDivisor ?? 1
-    const buffer = Buffer.allocUnsafeSlow(INDEX_PAGE_BYTES / this.sizeDivisor)
-    this.indexPage = { buffer, index: undefined, number: 0 }
+    this.indexPages = new IndexPages(this.sizeDivisor)
     this.checkpoints = options.checkpoints
     this.flushes = options.flushes
     this.snapshotBytes = options.snapshotBytes ?? SNAPSHOT_BYTES / this.sizeDivisor

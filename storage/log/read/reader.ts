@@ -196,15 +196,20 @@ export class LogReader {
     if (offset === this.#prefetchedOffset) return undefined
     const segment = state.segmentAt(offset)
     if (segment.isEmpty || this.#hintFor(offset)?.segment === segment) return undefined
-    const { baseOffset, nextOffset, sizeBytes } = segment
-    const position = (sizeBytes * (offset - baseOffset)) / (nextOffset - baseOffset)
-    if (!this.#isCold(segment, position, offset) && !state.deps.maybe('log.cold')) return undefined
+    if (!this.isColdAt(segment, offset)) return undefined
     return state.shared.coldLookups.run(async () => {
       // The lookup reports any error.
       await segment.prefetch(offset).catch(ignoreStorageError)
       if (withAborts) await segment.indexes.aborted.prefetchAll().catch(ignoreStorageError)
       this.#prefetchedOffset = offset
     })
+  }
+
+  /** Whether a lookup of `offset` in this segment may have to wait for the disk. */
+  isColdAt(segment: Segment, offset: number): boolean {
+    const { baseOffset, nextOffset, sizeBytes } = segment
+    const position = (sizeBytes * (offset - baseOffset)) / (nextOffset - baseOffset)
+    return this.#isCold(segment, position, offset) || this.#state.deps.maybe('log.cold')
   }
 
   /**

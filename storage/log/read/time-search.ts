@@ -4,6 +4,7 @@
  */
 
 import { StorageError } from '../../../base/errors.ts'
+import { Slices } from '../../../base/slices.ts'
 import {
   attributesAt,
   baseOffsetAt,
@@ -18,15 +19,31 @@ import {
 import { CODECS, DecompressionError, decompress } from '../../../base/wire/batch/compression.ts'
 import { RecordCursor } from '../../../base/wire/batch/record-cursor.ts'
 import { FIRST_CHUNK_BYTES, scanSegment, type VisitBatch } from '../segment/scan.ts'
-import type { Found, Segment } from '../segment/segment.ts'
+import { type Found, PREFETCH_BYTES_MAX, type Segment } from '../segment/segment.ts'
 import { TIME_ENTRY_OFFSET } from '../segment/time-index.ts'
 import type { LogState } from '../state/log-state.ts'
+import type { LogReader } from './reader.ts'
 
 /** A batch that decompresses to more than this is treated as a single record. */
 const DECOMPRESSED_BYTES_MAX = 268_435_456
 
 /** A search scans this far rather than verify the time index. */
 const SCAN_BYTES = 131_072
+
+/**
+ * A lookup starts up to three index entries before its batch. One trip to the thread pool reads
+ * this many intervals, so that the scan rarely needs another.
+ */
+const PREFETCHED_INTERVALS = 4.5
+
+/** The segment's start or a verified batch, and the end of the bytes that are known to be cached. */
+type Start = Readonly<Record<'position' | 'cachedTo', number>>
+const SEGMENT_START: Start = { position: 0, cachedTo: 0 }
+
+export interface SearchedLog {
+  readonly state: LogState
+  readonly reader: Pick<LogReader, 'isColdAt'>
+}
 
 export interface FoundOffset {
   readonly offset: number
@@ -36,17 +53,18 @@ export interface FoundOffset {
 
 /** Finds the first record below `upTo` whose timestamp is at least `timestampMs`. */
 export async function searchTime(
-  state: LogState,
+  log: SearchedLog,
   timestampMs: number,
   upTo: number,
 ): Promise<FoundOffset | undefined> {
+  const { state } = log
   const limit = Math.min(upTo, state.offsets.accepted)
   const least = state.offsets.start
   for (const segment of state.segmentsFrom(least)) {
     if (segment.baseOffset >= limit) return undefined
     if (segment.isEmpty || segment.maxTimestampMs < timestampMs) continue
     let found: FoundOffset | undefined
-    const start = await startOf(segment, timestampMs, least)
+    const start = await startOf(log, segment, timestampMs, least)
     await scan(state, segment, start, (buffer, at, end, _position, baseOffset, lastOffset) => {
       if (baseOffset >= limit) return true
       if (lastOffset < least || maxTimestampAt(buffer, at) < timestampMs) return false
@@ -54,26 +72,27 @@ export async function searchTime(
       return found !== undefined
     })
     if (found !== undefined) return found.offset < limit ? found : undefined
-    if (wasReplaced(state, segment)) return searchTime(state, timestampMs, upTo)
+    if (wasReplaced(state, segment)) return searchTime(log, timestampMs, upTo)
   }
   return undefined
 }
 
 /**
- * Visits the batches from `position` on, which is the segment's start or a verified batch. Throws
- * StorageError at a corrupt one, because a result after it could make a consumer skip its records.
+ * Visits the batches from a start on. Throws StorageError at a corrupt one, because a result after
+ * it could make a consumer skip its records.
  */
 async function scan(
   state: LogState,
   segment: Segment,
-  position: number,
+  { position, cachedTo }: Start,
   visit: VisitBatch,
 ): Promise<void> {
   const isGone = () => segment.state === 'gone'
   if (isGone()) return
   const { cuts, hasGaps: allowsGaps } = segment
   const offset = (position > 0 && segment.batchAt(position)?.baseOffset) || segment.baseOffset
-  const start = { position, offset, epoch: -1, allowsGaps, firstBytes: FIRST_CHUNK_BYTES }
+  const sizes = { firstBytes: FIRST_CHUNK_BYTES, cachedBytes: cachedTo - position }
+  const start = { position, offset, epoch: -1, allowsGaps, ...sizes }
   let isMisplaced = false
   const end = await scanSegment(segment, start, (buffer, at, next, from, base, last) => {
     isMisplaced = !isGone() && segment.contradictsIndex(from, last)
@@ -91,7 +110,12 @@ async function scan(
 }
 
 /** A position before which no record from `least` on has reached `timestampMs`. */
-async function startOf(segment: Segment, timestampMs: number, least: number): Promise<number> {
+async function startOf(
+  log: SearchedLog,
+  segment: Segment,
+  timestampMs: number,
+  least: number,
+): Promise<Start> {
   const { baseOffset, nextOffset, sizeBytes, indexes } = segment
   const { times, rebuilds } = indexes
   await times.prefetch(timestampMs)
@@ -109,28 +133,39 @@ async function startOf(segment: Segment, timestampMs: number, least: number): Pr
   const distanceBytes = (sizeBytes * (reachedAt - offset)) / (nextOffset - baseOffset)
   if (distanceBytes > Math.max(SCAN_BYTES, times.savedBytes) && (await times.verifyAsync())) {
     // Each entry of the offset index is written with one for any larger timestamp before it.
-    const isFound = (await find(segment, reachedAt)) !== undefined
-    const start = isFound ? segment.startOf(reachedAt) : undefined
+    const found = await find(log, segment, reachedAt)
+    const start = found && { ...segment.startOf(reachedAt), cachedTo: found.cachedTo }
     const isRebuilt = segment.indexes !== indexes || indexes.rebuilds > rebuilds
-    if (start !== undefined && !isRebuilt) return start.position
+    if (start !== undefined && !isRebuilt) return start
   }
-  const found = await find(segment, offset)
+  const found = await find(log, segment, offset)
   const isConfirmed = isInOrder && found?.lastOffset === offset && found.maxTimestampMs === entryMs
-  if (isConfirmed || entry < 0 || offset === least) return found?.position ?? 0
-  return (await segment.checkIndexes()) ? 0 : startOf(segment, timestampMs, least)
+  if (isConfirmed || entry < 0 || offset === least) return found ?? SEGMENT_START
+  return (await segment.checkIndexes()) ? SEGMENT_START : startOf(log, segment, timestampMs, least)
 }
 
-async function find(segment: Segment, offset: number): Promise<Found | undefined> {
-  await segment.prefetch(offset)
+async function find(
+  { state, reader }: SearchedLog,
+  segment: Segment,
+  offset: number,
+): Promise<(Found & Start) | undefined> {
+  const intervalBytes = segment.sizeBytes / (segment.indexes.offsets.count + 1)
+  const sizeBytes = Math.min(Math.ceil(PREFETCHED_INTERVALS * intervalBytes), PREFETCH_BYTES_MAX)
+  const isCold = reader.isColdAt(segment, offset)
+  // One request can search thousands of partitions.
+  state.shared.searchSlices ??= new Slices(state.deps.clock)
+  if (!isCold && state.shared.searchSlices.isOver()) await state.shared.searchSlices.rest()
+  const cachedTo = sizeBytes + (await segment.prefetch(offset, isCold ? sizeBytes : 0))
   const found = segment.state === 'gone' ? undefined : segment.find(offset)
-  return found?.outcome === 'batch' ? found : undefined
+  return found?.outcome === 'batch' ? Object.assign(found, { cachedTo }) : undefined
 }
 
 /** Finds the first record with the largest timestamp below `upTo`. */
 export async function searchMaxTimestamp(
-  state: LogState,
+  log: SearchedLog,
   upTo: number,
 ): Promise<FoundOffset | undefined> {
+  const { state } = log
   const limit = Math.min(upTo, state.offsets.accepted)
   const least = state.offsets.start
   const segments = state
@@ -146,9 +181,9 @@ export async function searchMaxTimestamp(
     const { maxTimestampOffset } = segment.indexes
     const isWithin = maxTimestampOffset >= least && maxTimestampOffset < limit
     const found =
-      (isWithin ? await atOffset(state, segment, maxTimestampOffset, least) : undefined) ??
-      (await youngest(state, segment, least, limit))
-    if (wasReplaced(state, segment)) return searchMaxTimestamp(state, upTo)
+      (isWithin ? await atOffset(log, segment, maxTimestampOffset, least) : undefined) ??
+      (await youngest(log, segment, least, limit))
+    if (wasReplaced(state, segment)) return searchMaxTimestamp(log, upTo)
     if (found !== undefined && isBetter(found.timestampMs, found.offset)) best = found
   }
   return best
@@ -171,15 +206,15 @@ function wasReplaced(state: LogState, segment: Segment): boolean {
 
 /** Returns undefined if the record with the batch's largest timestamp is below `least`. */
 async function atOffset(
-  state: LogState,
+  log: SearchedLog,
   segment: Segment,
   offset: number,
   least: number,
 ): Promise<FoundOffset | undefined> {
-  const found = await find(segment, offset)
+  const found = await find(log, segment, offset)
   if (found === undefined) return undefined
   let result: FoundOffset | undefined
-  await scan(state, segment, found.position, (buffer, at, end) => {
+  await scan(log.state, segment, found, (buffer, at, end) => {
     result = firstInBatch(buffer, at, end, maxTimestampAt(buffer, at), least)
     return true
   })
@@ -187,7 +222,7 @@ async function atOffset(
 }
 
 async function youngest(
-  state: LogState,
+  log: SearchedLog,
   segment: Segment,
   least: number,
   limit: number,
@@ -199,9 +234,9 @@ async function youngest(
     entry < 0 ? -1 : Math.min(times.timestampAt(entry), times.timestampAt(entry + 1))
   let best: FoundOffset | undefined
   await scan(
-    state,
+    log.state,
     segment,
-    await startOf(segment, reachedMs, least),
+    await startOf(log, segment, reachedMs, least),
     (buffer, at, end, _position, baseOffset, lastOffset) => {
       if (baseOffset >= limit) return true
       const maxTimestampMs = maxTimestampAt(buffer, at)

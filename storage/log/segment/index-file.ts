@@ -1,6 +1,6 @@
 /**
  * An index of fixed-size entries in ascending order. Saved entries are searched in their file, one
- * page at a time, and only the entries since the last `save` are in memory.
+ * page at a time. Only the entries since the last `save`, and recently read pages, are in memory.
  *
  * Invariant: `savedCrc` is the checksum that the saved entries should have. Only `verify` compares
  * it with the file, so a reader must confirm an entry in some other way before it relies on it.
@@ -9,6 +9,7 @@ import { assert } from '../../../base/assert.ts'
 import { crc32c } from '../../../base/crc32c.ts'
 import type { Disk, DiskFile } from '../../../base/disk.ts'
 import { StorageError } from '../../../base/errors.ts'
+import { type CachedPages, PAGE_BYTES } from '../files/index-pages.ts'
 import type { LogShared } from '../files/shared-resources.ts'
 import { GARBAGE, readAround, readBlocks, writeAround } from '../files/unreadable.ts'
 
@@ -29,6 +30,7 @@ export interface IndexOwner {
 }
 
 const NO_BYTES = Buffer.alloc(0)
+const DISCARDED = Buffer.allocUnsafeSlow(PAGE_BYTES)
 const FIRST_CAPACITY = 8
 /** Pages that are read at a time to compute a checksum. */
 const CHUNK_PAGES = 16
@@ -44,6 +46,7 @@ export class IndexFile {
   #unsavedCount = 0
   /** The page at which the last search ended, and the next one starts. */
   #lastPage = 0
+  #pages: CachedPages | undefined = undefined
   #pinned: DiskFile | undefined = undefined
 
   constructor(owner: IndexOwner, format: IndexFormat) {
@@ -78,7 +81,7 @@ export class IndexFile {
   }
 
   protected get pageEntries(): number {
-    return Math.floor(this.#owner.shared.indexPage.buffer.length / this.format.entryBytes)
+    return Math.floor(this.#owner.shared.indexPages.pageBytes / this.format.entryBytes)
   }
 
   /** Makes the index consist of the first `bytes` of its file, without reading them. */
@@ -92,7 +95,7 @@ export class IndexFile {
   #dropUnsaved(): void {
     this.#unsaved = NO_BYTES
     this.#unsavedCount = 0
-    this.#owner.shared.indexPage.index = undefined
+    this.#pages = undefined
   }
 
   protected get unsaved(): Buffer {
@@ -154,14 +157,18 @@ export class IndexFile {
     return low
   }
 
-  /** Searches on the thread pool, so that `floor(key)` then finds its page in the page cache. */
+  /** Reads on the thread pool the pages that `floor(key)` needs and that are not cached. */
   async prefetch(key: number): Promise<void> {
-    const entry = Buffer.alloc(this.format.entryBytes)
     let low = 0
     for (let high = this.#pageCount; low < high;) {
       const middle = (low + high) >>> 1
-      await this.#fillAsync(entry, middle * this.pageEntries)
-      if (this.format.key(entry, 0) <= key) low = middle + 1
+      if (!this.#pages?.has(middle)) {
+        // The file can be replaced meanwhile, so this read only fills the kernel's page cache.
+        const { pageBytes } = this.#owner.shared.indexPages
+        await this.#fillAsync(DISCARDED.subarray(0, pageBytes), middle * this.pageEntries)
+        if (middle >= this.#pageCount) break
+      }
+      if (this.format.key(this.#page(middle), 0) <= key) low = middle + 1
       else high = middle
     }
     this.#lastPage = Math.max(0, low - 1)
@@ -176,15 +183,16 @@ export class IndexFile {
   }
 
   #page(number: number): Buffer {
-    const page = this.#owner.shared.indexPage
-    if (page.index === this && page.number === number) return page.buffer
-    page.index = undefined
-    const bytes = page.buffer.subarray(0, this.#entriesIn(number) * this.format.entryBytes)
-    this.#fill(bytes, number * this.pageEntries)
-    this.checkPage(number, bytes)
-    page.index = this
-    page.number = number
-    return page.buffer
+    return this.#pages?.get(number) ?? this.#load(number)
+  }
+
+  #load(number: number): Buffer {
+    this.#pages ??= new Map()
+    return this.#owner.shared.indexPages.load(this.#pages, number, (buffer) => {
+      const bytes = buffer.subarray(0, this.#entriesIn(number) * this.format.entryBytes)
+      this.#fill(bytes, number * this.pageEntries)
+      this.checkPage(number, bytes)
+    })
   }
 
   /** Called with each page that a search has read. */
@@ -257,6 +265,7 @@ export class IndexFile {
 
   /** Reads all saved entries, and returns whether they match their checksum. */
   verify(): boolean {
+    this.#pages = undefined // The result applies to the file, and not to an earlier copy.
     return this.#checksum(this.savedCount) === this.savedCrc
   }
 
@@ -268,6 +277,7 @@ export class IndexFile {
       await this.#fillAsync(bytes, entry)
       crc = crc32c(bytes, 0, bytes.length, crc)
     }
+    this.#pages = undefined
     return crc === expected
   }
 

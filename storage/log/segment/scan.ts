@@ -13,11 +13,13 @@ import {
   RECORDS_AT,
 } from '../../../base/wire/batch/batch-layout.ts'
 import { resync } from './resync.ts'
-import { RELATIVE_OFFSET_MAX, type Segment } from './segment.ts'
+import { PREFETCH_BYTES_MAX, RELATIVE_OFFSET_MAX, type Segment } from './segment.ts'
 
 /** A lookup starts with a small read, because it usually ends after a few batches. */
 export const FIRST_CHUNK_BYTES = 65_536
 const CHUNK_BYTES = 1_048_576
+/** Holds the cached bytes at the start of a scan, which are visited without an `await`. */
+let cachedChunk: Buffer | undefined
 
 export interface ScanStart {
   readonly position: number
@@ -30,6 +32,8 @@ export interface ScanStart {
   readonly pieceBytes?: number
   /** The size of the first read, from which later ones grow. */
   readonly firstBytes?: number
+  /** This many bytes are in the page cache, and are read on the event loop. */
+  readonly cachedBytes?: number
   /** Reads what the device holds, instead of the page cache. */
   readonly isFromDevice?: boolean
 }
@@ -64,12 +68,18 @@ export async function scanSegment(
   const lastMax = Math.min(segment.nextOffset - 1, segment.baseOffset + RELATIVE_OFFSET_MAX)
   let { position, offset, epoch } = start
   const chunkBytes = start.pieceBytes ?? start.firstBytes ?? CHUNK_BYTES
-  let chunk = Buffer.allocUnsafe(Math.min(chunkBytes, Math.max(RECORDS_AT, total - position)))
+  const cachedBytes = Math.min(start.cachedBytes ?? 0, total - position)
+  let isCached = cachedBytes >= RECORDS_AT
+  const firstChunk = () =>
+    Buffer.allocUnsafe(Math.min(chunkBytes, Math.max(RECORDS_AT, total - position)))
+  let chunk = isCached ? borrowCachedChunk(cachedBytes) : firstChunk()
   const end = (isCorrupt: boolean): ScanEnd => ({ position, offset, epoch, isCorrupt })
   while (position < total) {
-    const length = await (start.isFromDevice
-      ? segment.readFromDevice(chunk, position)
-      : segment.readAsync(chunk, 0, chunk.length, position))
+    const length = isCached
+      ? segment.file.read(chunk, 0, chunk.length, position)
+      : await (start.isFromDevice
+          ? segment.readFromDevice(chunk, position)
+          : segment.readAsync(chunk, 0, chunk.length, position))
     if (length < RECORDS_AT) return end(true)
     let at = 0
     while (at + RECORDS_AT <= length) {
@@ -88,7 +98,10 @@ export async function scanSegment(
       if (isEnough === true) return end(false)
     }
     if (at > 0 && start.pieceBytes !== undefined) return end(false)
-    if (at === 0) {
+    if (isCached) {
+      isCached = false
+      chunk = firstChunk()
+    } else if (at === 0) {
       const size = batchSizeAt(chunk, 0)
       if (size <= chunk.length) return end(true)
       chunk = Buffer.allocUnsafe(size) // `size` was checked against the rest of the file.
@@ -97,6 +110,11 @@ export async function scanSegment(
     }
   }
   return end(false)
+}
+
+function borrowCachedChunk(sizeBytes: number): Buffer {
+  cachedChunk ??= Buffer.allocUnsafeSlow(PREFETCH_BYTES_MAX)
+  return cachedChunk.subarray(0, sizeBytes)
 }
 
 function isGood(

@@ -43,8 +43,9 @@ export function segmentName(baseOffset: number): string {
 /** A log tail up to this size is read synchronously, which is cheaper than the thread pool. */
 const SMALL_BYTES = 16_384
 
+export const PREFETCH_BYTES_MAX = 131_072
 /** Receives the bytes that are read only to bring them into the page cache. */
-const PREFETCHED = Buffer.allocUnsafeSlow(32_768)
+const PREFETCHED = Buffer.allocUnsafeSlow(PREFETCH_BYTES_MAX)
 
 /** The result of an offset lookup. The object is reused. */
 export class Found {
@@ -403,17 +404,23 @@ export class Segment implements FileOwner {
     return found
   }
 
-  /** Reads on the thread pool what `find(offset)` will read. Rejects with StorageError. */
-  async prefetch(offset: number): Promise<void> {
+  /**
+   * Reads on the thread pool the index pages that `find(offset)` needs, and `sizeBytes` of the log
+   * from the position at which it will start. Returns that position. Rejects with StorageError.
+   */
+  async prefetch(offset: number, sizeBytes = 32_768): Promise<number> {
     const { offsets } = this.indexes
     const key = offset - 1 - this.baseOffset
     if (key >= 0) await offsets.prefetch(key)
-    if (this.#state === 'gone') return
+    if (this.#state === 'gone') return 0
     const entry = key < 0 ? -1 : offsets.floor(key)
     const position = entry < 0 ? 0 : Math.max(0, offsets.positionAt(entry))
-    await this.file.readAsync(PREFETCHED, 0, PREFETCHED.length, position)
+    // A read that passes the end of the file would take a second trip.
+    const length = Math.min(sizeBytes, this.acceptedBytes - position)
+    if (length > 0) await this.file.readAsync(PREFETCHED, 0, length, position)
     const isIndexed = entry >= 0 && entry < this.indexes.offsets.savedCount && this.state !== 'gone'
     if (isIndexed && this.#confirm(entry) === undefined) await this.checkIndexes()
+    return position
   }
 
   /** Returns the last index entry below `offset` that matches the batch it points to. */
