@@ -60,6 +60,8 @@ export interface Upload {
   readonly expiresAsOne?: boolean
   /** Stands in for the timestamp of records that have neither that nor an append time. */
   readonly nowMs: number
+  /** Receives the offset after the object's records, before they are stored. */
+  onRead?(endOffset: number): void
 }
 
 /** The bytes in the local log from `offset` on, or 0 if they cannot be determined. */
@@ -84,6 +86,7 @@ export async function uploadObject(bucket: Bucket, upload: Upload): Promise<NewO
   const object = await readObject(bucket, upload)
   if (object.blocks.length === 0) return undefined
   const extent = extentOf(object.blocks)
+  upload.onRead?.(extent.endOffset)
   const name = newName(extent.startOffset, writer, bucket.random)
   await putObject(bucket, { term, directory, name }, object)
   const appendedMs = latestOf(object.appendTimes)

@@ -21,10 +21,12 @@ import { type RepairDeps, repair } from '../repair.ts'
 import { Scrubber } from '../scrubber.ts'
 import { type NewObject, StoredLog } from '../stored-log.ts'
 import type { Tiering } from '../tiering.ts'
-import { checkCurrent, Superseded, storedBytesFrom, uploadObject } from '../upload.ts'
+import { checkCurrent, Superseded, storedBytesFrom, type Upload, uploadObject } from '../upload.ts'
 
 /** A failed copy repeats at most this many uploads. */
 const CHECKPOINT_OBJECTS = 64
+/** An upload mostly waits for the store, so a partition has several in flight. */
+const OVERLAPPING_UPLOADS = 3
 
 export interface CopyJob extends RepairDeps {
   readonly namespace: string
@@ -171,23 +173,46 @@ async function copyLocal(
     job.onLoss(`The offsets ${offset} to ${pin.offset - 1} are neither in the tier nor in the log`)
     offset = pin.offset
   }
-  while (offset < upTo) {
-    const object = await uploads.run(() => {
-      job.onProgress(0)
-      return uploadObject(bucket, { term, directory, writer, fromOffset: offset, upTo, nowMs })
-    })
-    if (object === undefined) break
+  const upload = { term, directory, writer, fromOffset: offset, upTo, nowMs }
+  for await (const object of uploadAll(job, upload)) {
     added.push(object)
-    offset = object.span.endOffset
     job.onProgress(object.span.sizeBytes)
     if (added.length < CHECKPOINT_OBJECTS) continue
     await store()
     job.onStored(range)
-    pin.offset = offset
+    pin.offset = object.span.endOffset
   }
   if (added.length > 0 || first || range.oldest.endOffset <= earliestOffset) await store()
   job.onStored(range)
   return range
+}
+
+/** Yields the stored objects of a range in order. No upload is in flight once it has ended. */
+async function* uploadAll(job: CopyJob, upload: Upload): AsyncGenerator<NewObject> {
+  const inFlight: Promise<NewObject | undefined>[] = []
+  /** Resolves with the offset of the next object, or with `upTo` if none can follow. */
+  const start = (fromOffset: number) =>
+    new Promise<number>((onRead) => {
+      const uploading = job.uploads.run(() => {
+        job.onProgress(0)
+        return uploadObject(job.bucket, { ...upload, fromOffset, onRead })
+      })
+      inFlight.push(uploading)
+      const stop = () => onRead(upload.upTo)
+      uploading.then(stop, stop)
+    })
+  try {
+    for (let offset = upload.fromOffset; offset < upload.upTo || inFlight.length > 0;) {
+      if (offset < upload.upTo && inFlight.length < OVERLAPPING_UPLOADS) {
+        offset = await start(offset)
+        continue
+      }
+      const object = await inFlight.shift()
+      if (object !== undefined) yield object
+    }
+  } finally {
+    await Promise.allSettled(inFlight)
+  }
 }
 
 /** The previous copy is treated like a follower that returns. */
