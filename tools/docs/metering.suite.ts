@@ -32,13 +32,14 @@ const TENANTS = [
   ...Array.from({ length: 16 }, (_, at) => `t${at}`),
 ]
 const ROUNDS = 6
+const MONTH = new Date().toISOString().slice(0, 7)
 
 type Statement = { month: string; units: number }
 
 /** Follows a tenant's feed as a browser does, on each port in turn. */
-async function follow(ports: readonly number[], events: Statement[], signal: AbortSignal) {
+async function follow(ports: readonly number[], events: number[], signal: AbortSignal) {
   for (let turn = 0; !signal.aborted; turn++) {
-    const url = `http://127.0.0.1:${ports[turn % ports.length]}/feed?tenant=acme`
+    const url = `http://127.0.0.1:${ports[turn % ports.length]}/feed?tenant=acme&month=${MONTH}`
     try {
       let text = ''
       for await (const chunk of (await fetch(url, { signal })).body!) {
@@ -55,14 +56,31 @@ async function follow(ports: readonly number[], events: Statement[], signal: Abo
 describe('docs/build/metering.md', function () {
   this.timeout('15m')
 
-  it('counts each event once, and reports each month of each tenant, through kills', async () => {
-    await using stack = new AsyncDisposableStack()
+  /** Runs the page's commands, and saves its programs. */
+  async function prepare(stack: AsyncDisposableStack) {
     const cluster = stack.use(await startCluster({ nodes: 3 }))
     // Inside the package, the programs can import it by name.
     mkdirSync(join(ROOT, 'dist/examples'), { recursive: true })
     const cwd = mkdtempSync(join(ROOT, 'dist/examples/metering-'))
     stack.defer(() => rmSync(cwd, { recursive: true, force: true }))
     await runCommands(blockOf('docs/build/metering.md', 'sh'), cluster.bootstrap, cwd)
+    for (const file of FILES)
+      writeFileSync(join(cwd, `${file}.mjs`), scriptOf(file, cluster.bootstrap))
+    return { cluster, cwd }
+  }
+
+  it("prints the first statement with only the page's events", async () => {
+    await using stack = new AsyncDisposableStack()
+    const { cwd } = await prepare(stack)
+    const [, worker] = FILES.slice(0, 2).map((file) => {
+      return stack.use(new Program({ cwd, env: {} }, [process.execPath, `${file}.mjs`]))
+    })
+    await worker!.until(/acme \{ month: '2026-01', units: 12 \}/)
+  })
+
+  it('counts each event once, and reports each month of each tenant, through kills', async () => {
+    await using stack = new AsyncDisposableStack()
+    const { cluster, cwd } = await prepare(stack)
     const client = stack.use(await connect({ brokers: cluster.bootstrap, handleSignals: false }))
 
     const posted = new Map<string, number>()
@@ -93,21 +111,19 @@ describe('docs/build/metering.md', function () {
     const closed = new Map(expected)
 
     const ports = await freePorts(2)
-    for (const file of FILES)
-      writeFileSync(join(cwd, `${file}.mjs`), scriptOf(file, cluster.bootstrap))
     const start = (at: number) => {
       const env = { WEBHOOKS, PORT: `${ports[at % 2]}` }
       return stack.use(new Program({ cwd, env }, [process.execPath, `${FILES[at >> 1]}.mjs`]))
     }
     const programs = Array.from({ length: 2 * FILES.length }, (_, at) => start(at))
-    const [feed, left] = [[] as Statement[], new AbortController()]
+    const [feed, left] = [[] as number[], new AbortController()]
     stack.defer(() => left.abort())
     void follow(ports, feed, left.signal)
 
     for (let round = 0; round < ROUNDS; round++) {
-      const length = feed.length
+      const before = feed.at(-1) ?? 0
       await write(Date.now(), round)
-      await until('the feed continues', () => feed.length > length, WAIT)
+      await until('the feed continues', () => feed.at(-1)! > before, WAIT)
       for (const at of [0, 2, 4].map((first) => first + (round % 2))) {
         assert.ok(programs[at]!.isRunning, programs[at]!.stderr)
         programs[at]!.signal('SIGKILL')
@@ -135,15 +151,8 @@ describe('docs/build/metering.md', function () {
       jobs.map(({ key, value }) => `${key}/${value!.month}`).sort(),
       [...closed.keys()].sort(),
     )
-    const totals = [...expected].flatMap(([row, units]) =>
-      row.startsWith('acme/') ? [[row.slice(-7), units] as const] : [],
-    )
-    const shown = () => new Map(feed.map(({ month, units }) => [month, units]))
-    await until(
-      'the feed shows the totals',
-      () => isDeepStrictEqual(shown(), new Map(totals)),
-      WAIT,
-    )
+    const isShown = () => feed.at(-1) === expected.get(`acme/${MONTH}`)
+    await until('the feed shows the total', isShown, WAIT)
     assert.equal((await fetch(`http://127.0.0.1:${ports[0]}//`)).status, 404)
   })
 })

@@ -73,10 +73,12 @@ export function tableTests(brokers: () => string): void {
     it(`follows added partitions, and fails if a moved key gets ${value}`, async () => {
       await using f = await fixture(brokers())
       const rows = await compacted(f, 1)
-      await f.client.send(rows, { key: 'a', value: 1 })
       const table = await f.client.table(rows)
       await f.client.admin.createPartitions(rows, 2)
       await using writer = await fixture(brokers())
+      await writer.client.send(rows, { key: 'a', value: 1, partition: 0 })
+      await assert.rejects(f.client.admin.createPartitions(rows, 3), /compacted.*--repartition/)
+      await eventually('it has the first key', () => table.get('a') === 1)
       await writer.client.send(rows, { key: 'b', value: 1, partition: 1 })
       await eventually('it has the new key', () => table.get('b') === 1)
       await writer.client.send(rows, { key: 'a', value, partition: 1 })
@@ -139,6 +141,25 @@ export function tableTests(brokers: () => string): void {
     const next = changes.next()
     stop.abort(new Error('enough'))
     await assert.rejects(next, /enough/)
+  })
+
+  it('lets other work run while it reports many rows, and counts tombstones as memory', async () => {
+    await using f = await fixture(brokers())
+    const rows = await compacted(f, 1)
+    const write = (value: number | null) =>
+      f.client.send(
+        rows,
+        range(0, 2000).map((at) => ({ key: `${value}-${at}`, value })),
+      )
+    await write(null)
+    const tooLarge = { code: 'oversized', message: /0 rows and \d+ tombstones/ }
+    await assert.rejects(f.client.table(rows, { maxBytes: 20_000 }), tooLarge)
+    await write(1)
+    const mirror = mirrorOf(await f.client.table(rows))
+    // A watch that never returned to the event loop would finish among these microtasks.
+    for (const _ of range(0, 50_000)) await null
+    assert.ok(mirror.rows.size < 2000)
+    await eventually('it has every row', () => mirror.rows.size === 2000)
   })
 
   it('fails without compaction, beyond its memory limit, and if its topic is deleted', async () => {

@@ -127,6 +127,19 @@ describe('cli/commands/topics/produce and consume', () => {
     assert.equal(copy.replaceAll('"topic":"to"', '"topic":"from"'), String(original))
   })
 
+  it('sends a tombstone to each partition of a compacted topic that has its key', async () => {
+    await run('topic create people -p 5 --config cleanup.policy=compact')
+    for (const [key, partitions] of Object.entries({ ann: [0], bob: [1], eve: [2, 4] })) {
+      for (const partition of partitions) await run(`produce people -k ${key} -p ${partition} x`)
+      await run(`produce people -k ${key} --tombstone`)
+      const lines = String(await read('people -o json')).trim()
+      const records = lines.split('\n').map((line) => JSON.parse(line))
+      const tombstones = records.filter((one) => one.key === key && one.value === null)
+      assert.deepEqual(tombstones.map((one) => one.partition).sort(), partitions)
+    }
+    assert.match((await run('produce people -k joe --tombstone')).err, /no record .*sent 1/s)
+  })
+
   it('sends a value that follows a header', async () => {
     await run('produce headed -H a=b c=d hello')
     const { value, headers } = JSON.parse(String(await read('headed -o json')))

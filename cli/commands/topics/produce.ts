@@ -81,10 +81,10 @@ export function addProduceCommand(program: Command): void {
       ).conflicts([...OF_LINES, 'base64']),
     )
     .addOption(
-      new Option('--tombstone', 'Send one record with a null value for --key').conflicts([
-        ...OF_LINES,
-        'file',
-      ]),
+      new Option(
+        '--tombstone',
+        'Send a null value for --key to each partition that has the key',
+      ).conflicts([...OF_LINES, 'file']),
     )
     .option('--schema', "Encode JSON with the topic's schema")
     .addOption(
@@ -115,7 +115,7 @@ async function produce(this: Command, topic: string, named: string | undefined) 
     const sender = new LineSender(producer, topic, cluster.clock)
     const stopReporting = reportProgress(sender, topic)
     try {
-      if (single !== undefined) await sender.send([single])
+      if (single !== undefined) await sender.send(await placed(cluster, topic, single))
       else {
         const sending = sendInput({ cluster, topic, sender, parser, encode }, readLines())
         // A failure must not wait for the next line of an idle pipe.
@@ -131,6 +131,16 @@ async function produce(this: Command, topic: string, named: string | undefined) 
     }
     printStatus(sender.summary)
   })
+}
+
+/** Sends a tombstone where its key is, which need not be where our partitioner puts it. */
+async function placed(cluster: Cluster, topic: string, record: ProducerRecord) {
+  const { key, value, partition } = record
+  if (key == null || value !== null || partition !== undefined) return [record]
+  const { partitionsWithKey } = await import('../../records/key-partitions.ts')
+  const partitions = await partitionsWithKey(cluster, topic, key)
+  if (partitions?.length === 0) printStatus(`no record of ${topic} has this key`)
+  return partitions?.length ? partitions.map((one) => ({ ...record, partition: one })) : [record]
 }
 
 /** Loads the code for schemas, fields and CSV only if the options need it. */

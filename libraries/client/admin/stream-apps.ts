@@ -125,7 +125,7 @@ export async function checkedMoves<M extends Move>(
 }
 
 /** Throws UserError if the state of an application depends on the partition count of a topic. */
-export async function checkCanGrow(requests: AdminRequests, topic: string): Promise<void> {
+export async function checkNoAppIsPinned(requests: AdminRequests, topic: string): Promise<void> {
   for (const app of appsIn([...(await topicIds(requests, null)).keys()])) {
     const use = await pinningUse(requests, app, topic).catch(unlessDenied)
     if (use === undefined) continue
@@ -175,7 +175,7 @@ async function pinningUse(
   return isNoted ? 'unknown' : undefined
 }
 
-function unlessDenied(error: unknown): undefined {
+export function unlessDenied(error: unknown): undefined {
   const codes = [GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED]
   if (hasCode(error, codes)) return undefined
   throw error

@@ -16,8 +16,9 @@ import { createPartitions } from '../../../base/wire/messages/37-create-partitio
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import { check, hasCode } from '../errors.ts'
 import { readConfigs } from './configs.ts'
+import { lookUpRanges } from './offset-lookup.ts'
 import { type AdminRequests, askOnce, found, ifMissing, succeeded } from './requests.ts'
-import { checkCanGrow } from './stream-apps.ts'
+import { checkNoAppIsPinned, conflict, unlessDenied } from './stream-apps.ts'
 import type { Configs, TopicDescription } from './types.ts'
 
 export interface NewTopic {
@@ -148,7 +149,22 @@ export async function deleteTopic(requests: AdminRequests, name: string): Promis
   return { name, oldId: topicId, newId: ZERO_UUID }
 }
 
-/** Raises the number of partitions to `count`, unless a stream application depends on it. */
+/** Throws UserError if the rows of a topic or the state of a stream application pin its keys. */
+export async function checkCanGrow(requests: AdminRequests, topic: string): Promise<void> {
+  await checkNoAppIsPinned(requests, topic)
+  const configs = await readConfigs(requests, { topic }).catch(unlessDenied)
+  if (!configs?.get('cleanup.policy')?.value?.includes('compact')) return
+  if ((await lookUpRanges(requests, topic)).every(({ earliest, latest }) => earliest === latest))
+    return
+  throw conflict(
+    `${topic} is compacted, and a key that moves to another partition would keep its old row, ` +
+      'even after a tombstone. Create a topic with more partitions, and copy the rows with: ' +
+      `npx odradek consume ${topic} --from-beginning --exit -o json | ` +
+      'npx odradek produce NEW_TOPIC --repartition',
+  )
+}
+
+/** Raises the number of partitions to `count`, if `checkCanGrow` allows it. */
 export async function growTopic(
   requests: AdminRequests,
   name: string,

@@ -19,6 +19,7 @@ export interface StoredRow {
 
 /** The heap that a row takes beyond its key and value. */
 const ROW_BYTES = 160
+const TOMBSTONE_BYTES = 80
 const MOVED_KEY_REMEDY = 'write the current rows to a new topic, and read that one'
 const NO_HEADERS: ConsumedRecord['headers'] = []
 
@@ -31,6 +32,7 @@ export class Rows<K, V> {
   #sizeBytes = 0
   /** The partitions of the backlog's tombstones, whose keys may still follow in another one. */
   #deleted: Map<string, number> | undefined = new Map()
+  #deletedBytes = 0
 
   constructor(topic: Topic<K, V>, bytesMax: number) {
     this.#topic = topic
@@ -52,23 +54,25 @@ export class Rows<K, V> {
     if (home !== partition) throw movedKeyError(record, home, MOVED_KEY_REMEDY)
     const headers = value === null ? NO_HEADERS : this.#prepare(value, record.headers)
     if (last !== undefined) this.#sizeBytes -= id.length + last.text.length + ROW_BYTES
-    if (value === null) {
+    if (value !== null) {
+      this.byId.set(id, { partition, offset, text: textOf(value), headers })
+      this.#sizeBytes += id.length + value.length + ROW_BYTES
+      onChange(id, last)
+    } else {
+      if (this.#deleted?.has(id) === false) this.#deletedBytes += id.length + TOMBSTONE_BYTES
       this.#deleted?.set(id, partition)
       if (this.byId.delete(id)) onChange(id, last)
-      return
     }
-    this.byId.set(id, { partition, offset, text: textOf(value), headers })
-    this.#sizeBytes += id.length + value.length + ROW_BYTES
-    onChange(id, last)
-    if (this.#sizeBytes <= this.#bytesMax) return
+    if (this.#sizeBytes + this.#deletedBytes <= this.#bytesMax) return
+    const tombstones = this.#deleted?.size ? ` and ${this.#deleted.size} tombstones` : ''
     const text = `the table ${this.#topic.name} exceeds ${this.#bytesMax} bytes`
-    throw new UserError(`${text} at ${this.byId.size} rows; raise its option maxBytes`, 1, {
-      code: 'oversized',
-    })
+    const size = `${this.byId.size} rows${tombstones}`
+    throw new UserError(`${text} at ${size}; raise its option maxBytes`, 1, { code: 'oversized' })
   }
 
   onCaughtUp(): void {
     this.#deleted = undefined
+    this.#deletedBytes = 0
   }
 
   /** Decodes a row, or a deleted row's key. Throws ProcessingError. */

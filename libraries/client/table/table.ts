@@ -2,6 +2,7 @@
 import { messageOf, UserError } from '../../../base/errors.ts'
 import { checkOptionNames, type OptionNames } from '../../../base/option-names.ts'
 import { RepeatedLine } from '../../../base/repeated-line.ts'
+import { nextTurn } from '../../../base/slices.ts'
 import { topicSetting } from '../admin/topic-setting.ts'
 import type { Cluster } from '../cluster.ts'
 import type { ConsumerDeps } from '../consume/group-consumer.ts'
@@ -19,6 +20,8 @@ import { Watcher } from './watcher.ts'
 
 const TABLE_OPTIONS: OptionNames<TableOptions> = { maxBytes: true }
 const SIMULATED_HEAP_BYTES = 2 ** 31
+/** A `watch` of a large table lets the process serve requests after this many rows. */
+const ROWS_PER_TURN = 500
 const PARTITIONS_EVERY_MS = 5000
 /** Kafka's default of `delete.retention.ms`, for a client that may not read the setting. */
 const TOMBSTONE_MS = 86_400_000
@@ -119,11 +122,12 @@ class LiveTable<K, V> implements Table<K, V> {
     this.#watchers.add(watcher)
     signal?.addEventListener('abort', watcher.wake)
     try {
-      while (this.#closing === undefined) {
+      for (let count = 1; this.#closing === undefined; count++) {
         signal?.throwIfAborted()
         const change = watcher.take()
         if (change === undefined) await watcher.changed()
         else yield this.#load!.rows.decode(change.id, change.row, change.isDeleted)
+        if (count % ROWS_PER_TURN === 0) await nextTurn(this.#cluster.clock)
       }
       await this.done
     } finally {
