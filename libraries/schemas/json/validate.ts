@@ -3,7 +3,7 @@
  * for each kind of value, when the first value of that kind reaches the subschema.
  *
  * If several keywords fail, the last one is reported, with the innermost cause that it has. The
- * wording of the problems is that of `@cfworker/json-schema`, so that programs can rely on it.
+ * problems are worded as in `@cfworker/json-schema` (MIT licence).
  */
 import type { JsonObject } from '../json-text.ts'
 import { areEqual, codePointsIn, duplicateIn, isMultipleOf, pointerTo } from './comparisons.ts'
@@ -107,7 +107,7 @@ function inTurn<T>(given: readonly (Check<T> | undefined | false)[]): Check<T> |
   if (checks.length < 2) return checks[0]
   return (value, evaluated) => {
     let failure: Failure | undefined
-    for (const check of checks) failure = check(value, evaluated) ?? failure
+    for (let at = 0; at < checks.length; at++) failure = checks[at]!(value, evaluated) ?? failure
     return failure
   }
 }
@@ -122,6 +122,8 @@ export class Validator {
   readonly #never = new Rule(() => () => FORBIDDEN)
   readonly #isModern: boolean
   readonly #targets: ReadonlyMap<JsonObject, JsonNode>
+  /** Branches also fail in valid documents, so only a second pass looks for the right problem. */
+  #isExplaining = false
 
   constructor(draft: Draft, targets: ReadonlyMap<JsonObject, JsonNode>) {
     this.#isModern = draft === '2020-12'
@@ -132,8 +134,11 @@ export class Validator {
   compile(node: JsonNode): (document: unknown) => string | undefined {
     const rule = this.#ruleOf(node)
     return (document) => {
-      let failure = rule.check(document)
-      if (failure === undefined) return undefined
+      this.#isExplaining = false
+      const first = rule.check(document)
+      if (first === undefined) return undefined
+      this.#isExplaining = true
+      let failure = rule.check(document) ?? first
       let location = '#'
       for (; typeof failure === 'object'; failure = failure.cause)
         location += pointerTo(failure.step)
@@ -283,9 +288,11 @@ export class Validator {
         if (failed !== undefined && failed.index < member.index) continue
         const failure = member.rule?.check(value[name])
         if (failure === undefined) continue
+        if (!this.#isExplaining) return failure
         failed = member
         cause = failure
       }
+      if (requiredLeft > 0 && !this.#isExplaining) return FORBIDDEN
       if (evaluated !== undefined) declared.mark(value, failed, evaluated)
       if (failed !== undefined) {
         return within(failed.name, cause!, `Property "${failed.name}" does not match schema.`)
@@ -471,8 +478,7 @@ class Members {
   readonly first: Member | undefined
   readonly isEmpty: boolean
   readonly requiredCount: number
-  /** Each required name with its problem, the last one first. */
-  readonly #required: readonly { readonly name: string; readonly problem: string }[]
+  readonly #required: readonly string[]
 
   constructor(names: string[], required: readonly string[], ruleOf: (name: string) => Rule) {
     const needed = new Set(required)
@@ -487,13 +493,12 @@ class Members {
     this.first = this.byName.values().next().value
     this.isEmpty = last === undefined
     this.requiredCount = needed.size
-    this.#required = [...required]
-      .map((name) => ({ name, problem: `Instance does not have required property "${name}".` }))
-      .reverse()
+    this.#required = required
   }
 
-  missingIn(value: JsonObject): string | undefined {
-    return this.#required.find(({ name }) => !(name in value && has(value, name)))?.problem
+  missingIn(value: JsonObject): string {
+    const name = this.#required.findLast((one) => !has(value, one))
+    return `Instance does not have required property "${name}".`
   }
 
   /** Adds the properties that come before the one that has failed. */
