@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { type ApiCluster, startApiCluster } from '../http/testing/api-cluster.ts'
 import { bytes, connect, topic } from '../libraries/client/client.ts'
-import { idFrame } from '../libraries/schemas/framing.ts'
 import { httpTransport } from '../libraries/schemas/http-transport.ts'
 import { RestClient } from '../libraries/schemas/rest-client.ts'
 import type { VersionBody } from '../libraries/schemas/rest-types.ts'
+import { idFrame } from '../libraries/schemas/testing/frames.ts'
 import { startCluster, type TestCluster } from './start-cluster.ts'
 
 const clientOf = (url: string) => new RestClient(httpTransport({ urls: [url], timeoutMs: 20_000 }))

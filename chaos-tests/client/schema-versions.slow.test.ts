@@ -12,7 +12,7 @@ import { queue } from '../../libraries/queue/queue.ts'
 import { Catalog } from '../../libraries/schemas/catalog.ts'
 import { codecOf } from '../../libraries/schemas/codecs.ts'
 import type { ParsedSchema } from '../../libraries/schemas/formats.ts'
-import { idFrame, PARTS } from '../../libraries/schemas/framing.ts'
+import { PARTS } from '../../libraries/schemas/framing.ts'
 import { serialize } from '../../libraries/schemas/history.ts'
 import { httpTransport } from '../../libraries/schemas/http-transport.ts'
 import { parseJson, printJson } from '../../libraries/schemas/json-text.ts'
@@ -25,6 +25,7 @@ import {
   schemaRegistry,
 } from '../../libraries/schemas/schemas.ts'
 import { chains } from '../../libraries/schemas/testing/chains.ts'
+import { idFrame } from '../../libraries/schemas/testing/frames.ts'
 import { TopicJson } from '../../libraries/schemas/topic-json.ts'
 import { app, string } from '../../libraries/streams/app.ts'
 

@@ -5,8 +5,8 @@ import { until } from '../../base/testing/until.ts'
 import { bytes, connect, topic } from '../../libraries/client/client.ts'
 import type { Codec } from '../../libraries/client/topics/codec.ts'
 import { queue } from '../../libraries/queue/queue.ts'
-import { idFrame } from '../../libraries/schemas/framing.ts'
 import { avro, schemaRegistry } from '../../libraries/schemas/schemas.ts'
+import { idFrame } from '../../libraries/schemas/testing/frames.ts'
 import { startCluster } from '../../testing/start-cluster.ts'
 
 describe('odradek/schemas', () => {

@@ -58,9 +58,3 @@ export function unframe(bytes: Buffer, part: Part, headers: readonly Header[]): 
     isInHeader: true,
   }
 }
-
-export function idFrame(id: number): Buffer {
-  const frame = Buffer.alloc(ID_FRAME_BYTES, ID_MAGIC)
-  frame.writeInt32BE(id, 1)
-  return frame
-}

@@ -94,6 +94,15 @@ export async function* codecRows({ isShort }: BenchmarkContext): AsyncIterable<R
 }
 
 function rowsOf(name: string, ours: Coder, peer: Coder, values: object[], passes: number): Row[] {
+  // Each side reads back all that it writes, and both write about as much.
+  const sizes = [ours, peer].map((coder) => {
+    const records = values.map((value) => Buffer.from(coder.encode(value)))
+    for (const bytes of records) {
+      assert.deepEqual(Buffer.from(coder.encode(coder.decode(bytes) as object)), bytes, name)
+    }
+    return Buffer.concat(records).length
+  })
+  assert.ok(Math.abs(sizes[0]! / sizes[1]! - 1) < 0.1, `${name}: the sizes are ${sizes}`)
   const repeated =
     <T>(inputs: T[], code: (input: T) => unknown) =>
     () => {
