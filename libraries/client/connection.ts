@@ -23,6 +23,7 @@ import type { Infer, Struct, Written } from '../../base/wire/schema.ts'
 import { Writer } from '../../base/wire/writer.ts'
 import { certificateProblem } from './certificate-problem.ts'
 import { ClientError, WrongNodeError } from './errors.ts'
+import { ResponseFrames } from './response-frames.ts'
 
 export interface ClientDeps {
   readonly network: Network
@@ -98,7 +99,6 @@ const RENEWAL_MS_MAX = 2 ** 31 - 1
 const RENEWAL_TIMEOUT_MS = 10_000
 /** A timeout that fires this late was delayed locally, so the response may be waiting unread. */
 const LATE_MS = 100
-const RESPONSE_BYTES_MAX = 256 * 1024 * 1024
 /** A larger request buffer is not kept for the next request. */
 const KEPT_BYTES_MAX = 4 * 1024 * 1024
 /** The version of ApiVersions that can name the intended node. */
@@ -115,8 +115,7 @@ export class BrokerConnection implements ConnectionHandler {
   readonly #pending: Pending[] = []
   readonly #versions = new Map<number, readonly [first: number, last: number]>()
   #connection: Connection | undefined
-  #received: Buffer = Buffer.alloc(0)
-  #used = 0
+  readonly #responses = new ResponseFrames((frame) => this.#onResponse(frame))
   /** Encodes the requests. Its buffer is reused, because large new buffers cause full GCs. */
   #writer = new Writer()
   #nextCorrelationId = 1
@@ -427,32 +426,9 @@ export class BrokerConnection implements ConnectionHandler {
   }
 
   onBytes(slab: Buffer, start: number, end: number): void {
-    this.#gather(slab, start, end)
-    let position = 0
-    while (this.#used - position >= 4) {
-      const size = this.#received.readInt32BE(position)
-      if (size < 4 || size > RESPONSE_BYTES_MAX) {
-        this.#fail(new ClientError('malformed', `invalid response size of ${size} bytes`))
-        return
-      }
-      if (this.#used - position - 4 < size) break
-      this.#onResponse(Buffer.from(this.#received.subarray(position + 4, position + 4 + size)))
-      position += 4 + size
-    }
-    this.#received.copyWithin(0, position, this.#used)
-    this.#used -= position
-  }
-
-  /** Grows the buffer by the bytes actually received, never by a declared size. */
-  #gather(slab: Buffer, start: number, end: number): void {
-    const needed = this.#used + end - start
-    if (needed > this.#received.length) {
-      const grown = Buffer.allocUnsafe(Math.max(needed, this.#received.length * 2))
-      this.#received.copy(grown, 0, 0, this.#used)
-      this.#received = grown
-    }
-    slab.copy(this.#received, this.#used, start, end)
-    this.#used = needed
+    const invalidSize = this.#responses.read(slab, start, end)
+    if (invalidSize === undefined) return
+    this.#fail(new ClientError('malformed', `invalid response size of ${invalidSize} bytes`))
   }
 
   #onResponse(frame: Buffer): void {
