@@ -11,7 +11,7 @@ import type { Logger } from '../../base/logger.ts'
 import { trackAllocation } from '../../base/real/young.ts'
 import { RegistryError, type Transport, UNAVAILABLE } from '../../libraries/schemas/rest-types.ts'
 import { HttpError } from '../server/errors.ts'
-import type { Job, JobReply, RegistryReply, RegistryRequest, SchemaJob } from './jobs.ts'
+import type { Job, JobReply, JobResult, RegistryReply, RegistryRequest, SchemaJob } from './jobs.ts'
 
 /** Next to the bundled program is a bundled decoder; see `tools/release/program.ts`. */
 const SCRIPT = new URL(
@@ -22,7 +22,7 @@ const HEAP_MB_MAX = 256
 const JOB_TIMEOUT_MS = 10_000
 const IDLE_MS = 30_000
 const ERROR_OUTPUT_MAX = 2000
-/** Fetched records are copied by the relay, by the serializer and into the message. */
+/** Fetched records and exported lines are each copied about this often in the node. */
 const COPIES = 3
 
 export interface DecoderProcessDeps {
@@ -143,8 +143,12 @@ export class DecoderProcess {
   #finish(reply: JobReply<unknown>): void {
     const task = this.#running
     this.#running = undefined
-    if ('result' in reply) task?.resolve(reply.result)
-    else {
+    if ('result' in reply) {
+      trackAllocation(
+        COPIES * ((reply.result as Partial<JobResult> | null)?.packed?.lines.length ?? 0),
+      )
+      task?.resolve(reply.result)
+    } else {
       const { code, message, column } = reply.failure
       const status = code.startsWith('INVALID') ? 400 : code === 'SCHEMA_UNAVAILABLE' ? 503 : 422
       task?.reject(new HttpError(status, code, message, { column }))

@@ -9,6 +9,7 @@ import type { Job, JobResult, Match, PackedMatches } from './jobs.ts'
 
 /** The offset, the timestamp, the size, the bytes that `lines` holds of it, and `Scanned`. */
 const NUMBERS = 6
+const MATCH_BYTES = NUMBERS * Float64Array.BYTES_PER_ELEMENT
 
 export class MatchPacker {
   readonly #numbers: number[] = []
@@ -22,7 +23,7 @@ export class MatchPacker {
     this.#lineBytesMax = lineBytesMax
   }
 
-  /** Returns the size of the record's line. */
+  /** Returns the bytes that the match adds to the result. */
   add(record: LogRecord, scannedRecords: number, scannedBytes: number): number {
     const lines = this.#lines
     const start = lines.sizeBytes
@@ -31,7 +32,7 @@ export class MatchPacker {
     if (sizeBytes > this.#lineBytesMax) lines.sizeBytes = start
     this.#numbers.push(record.offset, record.timestampMs, sizeBytes, lines.sizeBytes - start)
     this.#numbers.push(scannedRecords, scannedBytes)
-    return sizeBytes
+    return MATCH_BYTES + lines.sizeBytes - start
   }
 
   take(): PackedMatches {
@@ -39,22 +40,52 @@ export class MatchPacker {
   }
 }
 
-/** Returns the matches of a job in any form. */
-export function matchesOf({ matches, packed }: JobResult, partition: number): readonly Match[] {
-  if (packed === undefined) return matches
-  const { numbers, lines } = packed
-  const unpacked: Match[] = []
-  for (let at = 0, start = 0; at < numbers.length; at += NUMBERS) {
-    const end = start + numbers[at + 3]!
-    unpacked.push({
-      partition,
+/** The matches of one job. Packed ones become objects one at a time, which then die young. */
+export class MatchQueue {
+  first: Match | undefined
+  /** Roughly the memory that the remaining matches hold. */
+  sizeBytes = 0
+  /** In reverse order. */
+  readonly #matches: Match[]
+  readonly #packed: PackedMatches | undefined
+  readonly #partition: number
+  #index = 0
+  #lineStart = 0
+
+  constructor(result: Pick<JobResult, 'matches' | 'packed'>, partition: number) {
+    this.#matches = result.matches.toReversed()
+    this.#packed = result.packed
+    this.#partition = partition
+    for (const { sizeBytes } of result.matches) this.sizeBytes += sizeBytes
+    if (result.packed)
+      this.sizeBytes += result.packed.numbers.byteLength + result.packed.lines.length
+    this.first = this.#next()
+  }
+
+  shift(): Match | undefined {
+    const { first } = this
+    if (first === undefined) return undefined
+    this.first = this.#next()
+    // A packed result is freed only as a whole.
+    if (this.first === undefined) this.sizeBytes = 0
+    else if (this.#packed === undefined) this.sizeBytes -= first.sizeBytes
+    return first
+  }
+
+  #next(): Match | undefined {
+    if (this.#packed === undefined) return this.#matches.pop()
+    const { numbers, lines } = this.#packed
+    const at = NUMBERS * this.#index++
+    if (at >= numbers.length) return undefined
+    const start = this.#lineStart
+    this.#lineStart += numbers[at + 3]!
+    return {
+      partition: this.#partition,
       offset: numbers[at]!,
       timestampMs: numbers[at + 1]!,
       sizeBytes: numbers[at + 2]!,
-      line: end > start ? lines.subarray(start, end) : undefined,
+      line: this.#lineStart > start ? lines.subarray(start, this.#lineStart) : undefined,
       scannedBefore: { scannedRecords: numbers[at + 4]!, scannedBytes: numbers[at + 5]! },
-    })
-    start = end
+    }
   }
-  return unpacked
 }

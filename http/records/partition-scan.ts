@@ -6,7 +6,7 @@ import { lookUpOffsets } from '../cluster/admin-requests.ts'
 import type { UserCluster } from '../cluster/user-cluster.ts'
 import type { Work } from '../decoder/decoder-pool.ts'
 import type { Fetched, JobResult, Match, Scanned, View } from '../decoder/jobs.ts'
-import { matchesOf } from '../decoder/packed-matches.ts'
+import { MatchQueue } from '../decoder/packed-matches.ts'
 import { HttpError, kafkaError } from '../server/errors.ts'
 import { fetchBatches } from './fetching.ts'
 
@@ -16,6 +16,7 @@ const FETCH_BYTES_MIN = 32 * 1024
 /** A backward step that would need more than this starts again with fewer offsets. */
 const WINDOW_BYTES_MAX = 4 * FETCH_BYTES_MAX
 const GROWTH = 4
+const NO_MATCHES = new MatchQueue({ matches: [] }, -1)
 
 export interface OffsetRange {
   readonly partition: number
@@ -43,7 +44,7 @@ interface Window {
 export class PartitionScan {
   readonly whole: OffsetRange
   /** The matches that have not been delivered yet, in the order of the scan. */
-  readonly matches: Match[] = []
+  matches = NO_MATCHES
   /** The timestamp of the last scanned record. */
   reachedTimestampMs: number | undefined
   failure: HttpError | undefined
@@ -86,7 +87,7 @@ export class PartitionScan {
 
   /** The offsets that a later request must scan, including those of undelivered matches. */
   get rest(): OffsetRange {
-    const next = this.matches[0]?.offset
+    const next = this.matches.first?.offset
     const { partition } = this.whole
     const range = { partition, fromOffset: this.#fromOffset, toOffset: this.#toOffset }
     if (next === undefined) return range
@@ -98,7 +99,7 @@ export class PartitionScan {
   /** Leaves out the records that are part of `rest`. The request that continues counts those. */
   scanned(field: keyof Scanned): number {
     return (
-      this.#scannedEarlier[field] + (this.matches[0]?.scannedBefore ?? this.#scannedLast)[field]
+      this.#scannedEarlier[field] + (this.matches.first?.scannedBefore ?? this.#scannedLast)[field]
     )
   }
 
@@ -112,7 +113,17 @@ export class PartitionScan {
     return { count, first: count === 0 ? undefined : this.#firstUnexamined }
   }
 
-  /** Scans one step. An error that concerns only this partition is kept in `failure`. */
+  /** Removes the next match, and lets go of the job's result after the last one. */
+  take(): Match | undefined {
+    const match = this.matches.shift()
+    if (this.matches.first === undefined) this.matches = NO_MATCHES
+    return match
+  }
+
+  /**
+   * Scans one step, once all matches have been taken. An error that concerns only this partition is
+   * kept in `failure`.
+   */
   async advance(): Promise<JobResult | undefined> {
     try {
       return await this.#step()
@@ -142,11 +153,10 @@ export class PartitionScan {
     if (window === undefined) return undefined
     const { partition } = this.whole
     const job = { ...view, ...window, partition, isBackward, matchesMax: this.#matchesMax }
-    const reply = await decode(job)
-    const result = { ...reply, matches: matchesOf(reply, partition) }
+    const result = await decode(job)
     if (isBackward) this.#toOffset = result.reachedOffset
     else this.#fromOffset = result.reachedOffset
-    this.matches.push(...result.matches)
+    this.matches = new MatchQueue(result, partition)
     this.#scannedEarlier.scannedRecords += this.#scannedLast.scannedRecords
     this.#scannedEarlier.scannedBytes += this.#scannedLast.scannedBytes
     this.#scannedLast = { scannedRecords: result.scannedRecords, scannedBytes: result.scannedBytes }

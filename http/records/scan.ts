@@ -16,6 +16,8 @@ const BUFFERED_BYTES_MAX = 16 * 1024 * 1024
  * a full result of every partition can be buffered.
  */
 const STEP_MATCHES_MAX = { usual: 1000, lines: 10_000 }
+/** Matches that are delivered together. They should not survive a minor garbage collection. */
+const READY_MAX = 1000
 /** The first step of each partition is small, so several of those run concurrently. */
 const FIRST_STEPS_MAX = 8
 
@@ -84,8 +86,11 @@ export class Scan {
       const ready = this.#takeReady(false)
       if (exhausted !== undefined && this.#prefersMatches) ready.push(...this.#takeReady(true))
       await deliver(ready)
+      if (ready.length >= READY_MAX) continue
       const next = this.#nextToAdvance()
-      const isDone = this.#partitions.every((one) => !one.canAdvance && one.matches.length === 0)
+      const isDone = this.#partitions.every(
+        (one) => !one.canAdvance && one.matches.first === undefined,
+      )
       if (isDone) return this.#end('end')
       if (this.#isFull) return this.#end('limit')
       if (exhausted !== undefined) return this.#end(exhausted)
@@ -119,12 +124,12 @@ export class Scan {
   async #advance(partition: PartitionScan): Promise<void> {
     const result = await partition.advance()
     this.#scannedBytes += result?.scannedBytes ?? 0
-    for (const { sizeBytes } of result?.matches ?? []) this.#bufferedBytes += sizeBytes
+    this.#bufferedBytes += partition.matches.sizeBytes
   }
 
   /** Lower ranks come first. A partition that has not been read yet comes before all others. */
   #rankOf(partition: PartitionScan): number {
-    const timestampMs = partition.matches[0]?.timestampMs ?? partition.reachedTimestampMs
+    const timestampMs = partition.matches.first?.timestampMs ?? partition.reachedTimestampMs
     if (timestampMs === undefined) return Number.NEGATIVE_INFINITY
     return this.#context.isBackward ? -timestampMs : timestampMs
   }
@@ -134,26 +139,30 @@ export class Scan {
     let best: PartitionScan | undefined
     let bestRank = Number.POSITIVE_INFINITY
     for (const one of this.#partitions) {
-      const hasMatch = one.matches.length > 0
+      const hasMatch = one.matches.first !== undefined
       if (!hasMatch && (needsMatch || !one.canAdvance)) continue
       if (one.whole.partition === this.#plan.firstPartition) return one
       const rank = this.#rankOf(one)
-      const winsTie = rank === bestRank && hasMatch && best?.matches.length === 0
-      if (best === undefined || rank < bestRank || winsTie) [best, bestRank] = [one, rank]
+      const winsTie = rank === bestRank && hasMatch && best?.matches.first === undefined
+      if (best !== undefined && rank >= bestRank && !winsTie) continue
+      best = one
+      bestRank = rank
     }
     return best
   }
 
   #takeReady(isLast: boolean): Match[] {
     const ready: Match[] = []
-    while (!this.#isFull) {
+    while (!this.#isFull && ready.length < READY_MAX) {
       const isForced = isLast || this.#bufferedBytes > BUFFERED_BYTES_MAX
-      const match = this.#leading(isForced)?.matches.shift()
-      if (match === undefined) break
+      const leading = this.#leading(isForced)
+      if (leading?.matches.first === undefined) break
+      const heldBytes = leading.matches.sizeBytes
+      const match = leading.take()!
       ready.push(match)
       this.#delivered++
       this.#deliveredBytes += match.sizeBytes
-      this.#bufferedBytes -= match.sizeBytes
+      this.#bufferedBytes -= heldBytes - leading.matches.sizeBytes
     }
     return ready
   }
