@@ -4,6 +4,7 @@
 const SHORT_LENGTH = 24
 /** A longer text is measured, so that no space is reserved in vain. */
 const LONG_LENGTH = 64 * 1024
+const CAPACITY_BYTES_MIN = 64 * 1024
 const INT32_MAX = 0x7fff_ffff
 const EMPTY = Buffer.alloc(0)
 
@@ -11,8 +12,9 @@ export class TextBytes {
   /** Setting a smaller value drops the last bytes. */
   sizeBytes = 0
   #bytes: Buffer = EMPTY
+  #capacityBytes = 0
   /** Consecutive records often have the same timestamp. */
-  #large = { value: 0, text: '0' }
+  #large = { value: 0, digits: EMPTY }
 
   /** Returns the bytes and starts again. The next write overwrites the result. */
   take(): Buffer {
@@ -23,24 +25,26 @@ export class TextBytes {
 
   /** Returns the buffer, in which the caller may write `count` bytes from `sizeBytes` on. */
   reserve(count: number): Buffer {
-    if (this.sizeBytes + count > this.#bytes.length) {
-      const larger = Buffer.allocUnsafeSlow(2 * this.sizeBytes + count)
-      this.#bytes.copy(larger, 0, 0, this.sizeBytes)
-      this.#bytes = larger
-    }
+    if (this.sizeBytes + count > this.#capacityBytes) this.#grow(count)
     return this.#bytes
+  }
+
+  #grow(count: number): void {
+    this.#capacityBytes = 2 * this.sizeBytes + count + CAPACITY_BYTES_MIN
+    const larger = Buffer.allocUnsafeSlow(this.#capacityBytes)
+    this.#bytes.copy(larger, 0, 0, this.sizeBytes)
+    this.#bytes = larger
   }
 
   byte(byte: number): void {
     this.reserve(1)[this.sizeBytes++] = byte
   }
 
-  /** Writes the first `length` bytes of `source`. */
-  bytes(source: Uint8Array, length = source.length): void {
+  bytes(source: Buffer, from = 0, length = source.length): void {
     const bytes = this.reserve(length)
     const start = this.sizeBytes
-    if (length > SHORT_LENGTH && length === source.length) bytes.set(source, start)
-    else for (let at = 0; at < length; at++) bytes[start + at] = source[at]!
+    if (length > SHORT_LENGTH) source.copy(bytes, start, from, from + length)
+    else for (let at = 0; at < length; at++) bytes[start + at] = source[from + at]!
     this.sizeBytes += length
   }
 
@@ -60,8 +64,8 @@ export class TextBytes {
 
   integer(value: number): void {
     if (value < 0 || value > INT32_MAX) {
-      if (value !== this.#large.value) this.#large = { value, text: String(value) }
-      this.text(this.#large.text)
+      if (value !== this.#large.value) this.#large = { value, digits: Buffer.from(String(value)) }
+      this.bytes(this.#large.digits)
       return
     }
     let length = 1

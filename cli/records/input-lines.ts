@@ -46,7 +46,15 @@ export async function* linesOf(input: Chunks, options: LineOptions): AsyncGenera
   for await (const chunk of isBinary ? input : decoded(input, options)) {
     const end = chunk.lastIndexOf(LF) + 1
     if (end > 0) {
-      yield split(Buffer.concat([...parts, chunk.subarray(0, end)]), isBinary)
+      const lines: Buffer[] = []
+      // Only the line that began in an earlier chunk is copied.
+      const start = chunk.indexOf(LF) + 1
+      const pieces = [
+        Buffer.concat([...parts, chunk.subarray(0, start)]),
+        chunk.subarray(start, end),
+      ]
+      for (const piece of pieces) addLines(lines, piece, isBinary)
+      yield { lines, isText: !isBinary && pieces.every(isText) }
       parts = []
       partBytes = 0
     }
@@ -57,19 +65,20 @@ export async function* linesOf(input: Chunks, options: LineOptions): AsyncGenera
   if (partBytes > 0) yield { lines: [Buffer.concat(parts)] }
 }
 
-/** `bytes` ends with LF. */
-function split(bytes: Buffer, keepsCr: boolean): Lines {
-  const lines: Buffer[] = []
-  const { buffer, byteOffset, length } = bytes
-  for (let start = 0; start < length;) {
+/** `bytes` has only whole lines. */
+function addLines(lines: Buffer[], bytes: Buffer, keepsCr: boolean): void {
+  for (let start = 0; start < bytes.length;) {
     const lf = bytes.indexOf(LF, start)
     const end = !keepsCr && lf > start && bytes[lf - 1] === CR ? lf - 1 : lf
-    lines.push(Buffer.from(buffer, byteOffset + start, end - start))
+    lines.push(bytes.subarray(start, end))
     start = lf + 1
   }
+}
+
+function isText(bytes: Buffer): boolean {
   let cr = bytes.indexOf(CR)
-  while (cr >= 0 && !keepsCr && bytes[cr + 1] === LF) cr = bytes.indexOf(CR, cr + 1)
-  return { lines, isText: cr < 0 && !bytes.includes(0) && isUtf8(bytes) }
+  while (cr >= 0 && bytes[cr + 1] === LF) cr = bytes.indexOf(CR, cr + 1)
+  return cr < 0 && !bytes.includes(0) && isUtf8(bytes)
 }
 
 /**

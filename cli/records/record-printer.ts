@@ -1,6 +1,7 @@
 /** Formats the records of `consume`. Keys and values never pass through a text decoder. */
 import { TextBytes } from '../../base/text-bytes.ts'
-import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
+import { sliceOf } from '../../base/wire/batch/records.ts'
+import type { BatchReader, ConsumedRecord } from '../../libraries/client/fetched-batches.ts'
 import { jsonLineWriter } from '../../libraries/client/record-json.ts'
 import { type Format, isText, yamlOf } from '../output.ts'
 
@@ -11,9 +12,13 @@ export interface PrintOptions {
   readonly nullMarker?: string
 }
 
+const TAB = 0x09
+const LF = 0x0a
+
 export class RecordPrinter {
   readonly #options: PrintOptions
   readonly #format: Format
+  readonly #hasKeys: boolean
   readonly #out = new TextBytes()
   readonly #jsonWriters: ReturnType<typeof jsonLineWriter>[] = []
 
@@ -21,12 +26,29 @@ export class RecordPrinter {
   constructor(options: PrintOptions, format: Format) {
     this.#options = options
     this.#format = format
+    this.#hasKeys = format === 'wide' || options.keys === true
+  }
+
+  /** Prints the reader's current record. A line of text needs no object for it. */
+  addCurrent(reader: BatchReader): undefined {
+    if (!isText(this.#format)) return this.add(reader.record())
+    const { bytes } = reader
+    if (this.#hasKeys) {
+      this.#addKey(
+        reader.partition,
+        reader.offset,
+        sliceOf(bytes, reader.keyStart, reader.keyLength),
+      )
+    }
+    this.#addValue(bytes, reader.valueStart, reader.valueLength)
   }
 
   add(record: ConsumedRecord): undefined {
-    if (isText(this.#format)) this.#addText(record)
-    else {
-      const { topic, partition } = record
+    const { topic, partition, offset, key, value } = record
+    if (isText(this.#format)) {
+      if (this.#hasKeys) this.#addKey(partition, offset, key)
+      this.#addValue(value, 0, value?.length ?? -1)
+    } else {
       this.#jsonWriters[partition] ??= jsonLineWriter(
         topic,
         partition,
@@ -44,20 +66,21 @@ export class RecordPrinter {
     return Buffer.from(lines.map((line) => `${yamlOf([JSON.parse(line)])}\n`).join(''))
   }
 
-  #addText({ partition, offset, key, value }: ConsumedRecord): void {
-    const isWide = this.#format === 'wide'
-    if (isWide) this.#out.text(`${partition}:${offset}\t`)
-    if (isWide || this.#options.keys === true) {
-      this.#addField(key)
-      this.#out.text('\t')
-    }
-    this.#addField(value)
-    if (this.#options.raw !== true) this.#out.text('\n')
+  #addKey(partition: number, offset: number, key: Buffer | null): void {
+    if (this.#format === 'wide') this.#out.text(`${partition}:${offset}\t`)
+    this.#addField(key, 0, key?.length ?? -1)
+    this.#out.byte(TAB)
   }
 
-  #addField(bytes: Buffer | null): void {
-    if (bytes === null) this.#out.text(this.#options.nullMarker ?? '')
-    else if (this.#options.base64 === true) this.#out.text(bytes.toString('base64'))
-    else this.#out.bytes(bytes)
+  #addValue(bytes: Buffer | null, start: number, length: number): void {
+    this.#addField(bytes, start, length)
+    if (this.#options.raw !== true) this.#out.byte(LF)
+  }
+
+  /** The length of a null is -1. */
+  #addField(bytes: Buffer | null, start: number, length: number): void {
+    if (bytes === null || length < 0) this.#out.text(this.#options.nullMarker ?? '')
+    else if (this.#options.base64) this.#out.text(bytes.toString('base64', start, start + length))
+    else this.#out.bytes(bytes, start, length)
   }
 }

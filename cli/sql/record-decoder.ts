@@ -36,6 +36,7 @@ const UNPROJECTED_RECORDS = 20
 type Place = Pick<ConsumedRecord, 'partition' | 'offset'>
 
 export interface Row {
+  /** Null also if the query does not need it. */
   readonly key: string | null
   /** Empty if the query does not need it. */
   readonly value: string | null
@@ -62,6 +63,7 @@ export function textOf(bytes: Buffer): string {
 export class RecordDecoder {
   #sources: SchemaSources | undefined
   readonly usage: FieldUsage
+  needsKey: boolean
   readonly #needs = (name: string) => this.usage.needs(name)
   readonly #isNamed = (name: string) => this.usage.named.has(name)
   readonly #needsValue: boolean
@@ -79,6 +81,7 @@ export class RecordDecoder {
   constructor(sources: SchemaSources | undefined, usage: FieldUsage) {
     this.#sources = sources
     this.usage = usage
+    this.needsKey = usage.needs('_key')
     this.#needsValue = usage.needs('_value')
   }
 
@@ -179,7 +182,9 @@ export class RecordDecoder {
 
   #row(record: ConsumedRecord, foundKey?: Found | null, found?: Found | null): Row | Promise<Row> {
     const decodedKey = foundKey?.schema && this.#decoded(record, 'key', foundKey)
-    const key = decodedKey ? textOfData(decodedKey.data) : record.key && textOf(record.key)
+    let key: string | null = null
+    if (this.needsKey)
+      key = decodedKey ? textOfData(decodedKey.data) : record.key && textOf(record.key)
     if (record.value === null) return { key, value: null, fields: null, isTyped: false }
     const projection = this.#projection
     if (!found && !this.#needsValue && --this.#unprojected < 0 && projection.read(record.value)) {

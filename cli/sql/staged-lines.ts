@@ -9,6 +9,9 @@ const UNSAFE = new RegExp(`[\\0\\n\\r${SEPARATOR}]`)
 const PLAIN = '='
 const BASE64 = '~'
 const SAME_AS_VALUE = '^'
+const SEPARATOR_BYTE = SEPARATOR.charCodeAt(0)
+const PLAIN_BYTE = PLAIN.charCodeAt(0)
+const BASE64_BYTE = BASE64.charCodeAt(0)
 /** The partition, offset, time, key, headers, value and fields, and `Row.isTyped`. */
 export const CELLS = `{p: 'INTEGER', o: 'BIGINT', t: 'BIGINT',
   k: 'VARCHAR', h: 'VARCHAR', v: 'VARCHAR', f: 'VARCHAR', is_typed: 'BOOLEAN'}`
@@ -19,35 +22,41 @@ export const textIn = (cell: string): string =>
 
 export const FIELDS = `CASE WHEN f = '${SAME_AS_VALUE}' THEN ${textIn('v')} ELSE ${textIn('f')} END`
 
-export function stageLine(out: TextBytes, record: ConsumedRecord, row: Row): void {
+/** The headers are left out unless the query needs them. */
+export function stageLine(
+  out: TextBytes,
+  record: ConsumedRecord,
+  row: Row,
+  hasHeaders: boolean,
+): void {
   const { key, value, fields, isTyped } = row
   stageInteger(out, record.partition)
   stageInteger(out, record.offset)
   stageInteger(out, record.timestampMs)
   // A binary key must differ from the text that spells it.
   stageText(out, key, key?.includes('\\x') && key !== record.key!.toString())
-  stageText(out, record.headers.length === 0 ? null : jsonOfHeaders(record))
+  stageText(out, record.headers.length === 0 || !hasHeaders ? null : jsonOfHeaders(record))
   stageText(out, value)
   if (fields !== null && fields === value) out.text(SAME_AS_VALUE + SEPARATOR)
   else if (fields === null || typeof fields === 'string') stageText(out, fields)
   else {
-    out.text(PLAIN)
-    out.bytes(fields.output, fields.length)
-    out.text(SEPARATOR)
+    out.byte(PLAIN_BYTE)
+    out.bytes(fields.output, 0, fields.length)
+    out.byte(SEPARATOR_BYTE)
   }
   out.text(isTyped ? '1\n' : '0\n')
 }
 
 function stageInteger(out: TextBytes, value: number): void {
   out.integer(value)
-  out.text(SEPARATOR)
+  out.byte(SEPARATOR_BYTE)
 }
 
 function stageText(out: TextBytes, text: string | null, isBinary = false): void {
   const isEncoded = text && (isBinary || UNSAFE.test(text))
-  if (text !== null) out.text(isEncoded ? BASE64 : PLAIN)
+  if (text !== null) out.byte(isEncoded ? BASE64_BYTE : PLAIN_BYTE)
   if (text) out.text(isEncoded ? Buffer.from(text).toString('base64') : text)
-  out.text(SEPARATOR)
+  out.byte(SEPARATOR_BYTE)
 }
 
 const jsonOfHeaders = ({ headers }: ConsumedRecord): string =>

@@ -71,6 +71,7 @@ export class TopicTable {
     this.topic = topic
     this.isLatest = isLatest
     this.decoder = decoder
+    decoder.needsKey ||= isLatest
     this.#prefix = prefix
     this.#allowsInvalid = allowsInvalid
     this.#write(Number.NEGATIVE_INFINITY)
@@ -78,11 +79,12 @@ export class TopicTable {
 
   async append(records: Iterable<ConsumedRecord>): Promise<void> {
     const staged = this.#staged
+    const hasHeaders = this.decoder.usage.needs('_headers')
     let newestMs = Number.NEGATIVE_INFINITY
     for (const record of records) {
       const row = this.decoder.decode(record)
       const start = staged.sizeBytes
-      stageLine(staged, record, row instanceof Promise ? await row : row)
+      stageLine(staged, record, row instanceof Promise ? await row : row, hasHeaders)
       const length = staged.sizeBytes - start
       this.#lineLengthMax = Math.max(this.#lineLengthMax, length)
       const similar = this.#lines[Math.clz32(length)]!

@@ -186,6 +186,10 @@ export class BatchReader {
     this.toOffset = toOffset
   }
 
+  get partition(): number {
+    return this.#batches.partition
+  }
+
   get leaderEpoch(): number {
     return leaderEpochAt(this.#batches.source, this.#batchAt)
   }

@@ -15,7 +15,7 @@ export interface ProducerRecord {
 /** Returns the total length of a record's key, value and headers. */
 export function sizeOf({ key, value, headers }: ProducerRecord): number {
   let sizeBytes = (key?.length ?? 0) + (value?.length ?? 0)
-  if (headers === undefined) return sizeBytes
+  if (headers === undefined || headers.length === 0) return sizeBytes
   for (const header of headers) sizeBytes += header.key.length + (header.value?.length ?? 0)
   return sizeBytes
 }

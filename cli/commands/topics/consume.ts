@@ -2,7 +2,6 @@
 
 import { type Command, Option } from 'commander'
 import { UserError } from '../../../base/errors.ts'
-import { trackAllocation } from '../../../base/real/young.ts'
 import { lookUpRange } from '../../../libraries/client/admin/offset-lookup.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
@@ -124,8 +123,7 @@ async function consume(cluster: Cluster, topic: string, options: ConsumeOptions,
   const batches = mappedBatches(subscription, limits, (reader) => {
     if (!isWithin(range, reader)) return undefined
     count++
-    // A record that is printed immediately is garbage before the next collection.
-    return decode ? reader.record() : printer.add(reader.record())
+    return decode ? reader.record() : printer.addCurrent(reader)
   })
   for await (const batch of batches) {
     const decoded = await decode?.(batch.filter((record) => record !== undefined))
@@ -133,7 +131,6 @@ async function consume(cluster: Cluster, topic: string, options: ConsumeOptions,
     const data = printer.take()
     // Offsets are committed only for records that were written.
     if (data.length > 0 && !(await writeData(data))) break
-    trackAllocation(data.length)
   }
 }
 

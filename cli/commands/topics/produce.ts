@@ -22,6 +22,8 @@ interface ProduceOptions extends SharedOptions, RecordOptions, RegistryOptions {
 }
 
 const PROGRESS_MS = 3000
+/** Each read of a file is a round trip to another thread, and Node's default is 64 KB. */
+const READ_BYTES = 256 * 1024
 const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 /** The options that say how to read lines. */
 const OF_LINES = [
@@ -229,8 +231,10 @@ async function readWhole(file: string): Promise<Buffer> {
 
 function standardInput(): AsyncIterable<Buffer> {
   // Node presents a directory as an empty stream.
-  if (statOfStream(0).isDirectory())
-    throw new UserError('standard input is a directory', EXIT.usage)
+  const stats = statOfStream(0)
+  if (stats.isDirectory()) throw new UserError('standard input is a directory', EXIT.usage)
+  if (stats.isFile())
+    return createReadStream('', { fd: 0, autoClose: false, highWaterMark: READ_BYTES })
   if (process.stdin.isTTY) printStatus('reading from the terminal; press Ctrl-D to finish')
   return process.stdin
 }
