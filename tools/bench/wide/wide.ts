@@ -1,6 +1,7 @@
 /** Times each feature beside its peer, and lists the worst ratio first. */
 import { type BenchmarkContext, labeled, type Results } from '../harness/benchmark.ts'
 import { brokerRows, compactionRows } from './broker.ts'
+import { clientRows } from './client.ts'
 import { codecRows } from './codecs.ts'
 import { commandRows, consoleRows } from './commands.ts'
 import { objectStoreRows } from './object-store.ts'
@@ -14,6 +15,7 @@ export const GROUPS: Readonly<Record<string, Rows>> = {
   broker: brokerRows,
   compaction: compactionRows,
   'object-store': objectStoreRows,
+  client: clientRows,
   codecs: codecRows,
   queue: queueRows,
   commands: commandRows,
