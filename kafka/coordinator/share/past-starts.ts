@@ -11,6 +11,7 @@ import { array, bytes, type Infer, int64 } from '../../../base/wire/schema.ts'
 const IDS = 2 ** 45
 const COUNTS = 2 ** 8
 const ENTRY_BYTES = 8
+const GROWTH = 1.25
 
 /** The sorted entries that leave the window at one time, as little-endian doubles. */
 export const storedStarts = array({ untilMs: int64(), entries: bytes() }, { tag: 0 })
@@ -39,7 +40,7 @@ export function packStarts(keys: Iterable<readonly [number, readonly Step[]]>): 
 }
 
 export class PastStarts {
-  /** The arrays never change. The times are those of key-rate.ts, which has few per interval. */
+  /** An array has spare capacity in its buffer. Each interval has few times (key-rate.ts). */
   readonly #byTime = new Map<number, Float64Array>()
   #size = 0
 
@@ -49,7 +50,7 @@ export class PastStarts {
   }
 
   get stored(): StoredStarts[] {
-    return Array.from(this.#byTime, ([untilMs, entries]) => storedOf(untilMs, entries))
+    return Array.from(this.#byTime, ([untilMs, entries]) => storedOf(untilMs, entries.slice()))
   }
 
   add(all: readonly StoredStarts[]): void {
@@ -91,10 +92,14 @@ export class PastStarts {
 
   #merge(untilMs: number, added: Float64Array): void {
     const old = this.#byTime.get(untilMs) ?? new Float64Array(0)
-    const merged = new Float64Array(old.length + added.length)
-    for (let at = 0, i = 0, j = 0; at < merged.length; at++) {
-      const isOld = j === added.length || (i < old.length && old[i]! <= added[j]!)
-      merged[at] = isOld ? old[i++]! : added[j++]!
+    const length = old.length + added.length
+    const fits = length * ENTRY_BYTES <= old.buffer.byteLength
+    const buffer = fits ? old.buffer : new ArrayBuffer(Math.ceil(length * GROWTH) * ENTRY_BYTES)
+    const merged = new Float64Array(buffer, 0, length)
+    if (!fits) merged.set(old)
+    for (let i = old.length - 1, j = added.length - 1; j >= 0;) {
+      const at = i + j + 1
+      merged[at] = i >= 0 && merged[i]! > added[j]! ? merged[i--]! : added[j--]!
     }
     this.#byTime.set(untilMs, merged)
   }

@@ -163,17 +163,29 @@ async function fairness(
   }
 }
 
-/** Measures the leader's memory once it has read as far ahead as it can. */
+/**
+ * Measures the leader's memory once it has read as far ahead as it can, and again when every key
+ * has started a job within the interval of its rate limit.
+ */
 async function distinctKeys({ target, isShort, seconds }: BenchmarkContext): Promise<Results> {
+  const count = isShort ? 2000 : 1_000_000
   const group = await ServerGroup.start({ ...target.options, count: 3 })
   await using _group = { [Symbol.asyncDispose]: () => group.remove() }
   await using jobs = open(group)
-  await fill(jobs, isShort ? 2000 : 1_000_000, (at) => `job-${at}`)
+  await fill(jobs, count, (at) => `job-${at}`)
   const leader = await leaderOf(group, jobs.name)
   const beforeBytes = residentBytes(leader.pid)
-  await jobs.work({ concurrency: CONCURRENCY }, () => sleep(SLOW_MS / 10))
+  const extraMb = () => (residentBytes(leader.pid) - beforeBytes) / 1e6
+  const worker = await jobs.work({ concurrency: CONCURRENCY }, () => sleep(SLOW_MS / 10))
   await sleep(seconds * 1000)
-  return { 'extra MB': (residentBytes(leader.pid) - beforeBytes) / 1e6 }
+  const waiting = { 'extra MB': extraMb() }
+  // The previous release has no limits per key.
+  if (target.options.program !== undefined) return waiting
+  await worker.close()
+  const rateLimit = { max: 1, per: '1h', perKey: true } as const
+  await jobs.work({ concurrency: 10 * CONCURRENCY, rateLimit }, () => {})
+  await jobs.drained({ timeout: '10m' })
+  return { ...waiting, 'extra MB under a rate limit': extraMb() }
 }
 
 export const QUEUE_BENCHMARKS: readonly Benchmark[] = [
