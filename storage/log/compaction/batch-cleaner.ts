@@ -98,7 +98,6 @@ export class BatchCleaner {
   tombstonesExpireMs = Number.POSITIVE_INFINITY
   readonly #options: BatchCleanerOptions
   readonly #cursor = new RecordCursor()
-  readonly #kept = new Scratch()
   readonly #rebuilt = new Scratch()
 
   constructor(options: BatchCleanerOptions) {
@@ -146,18 +145,17 @@ export class BatchCleaner {
     const { slices } = this.#options
     const records = this.#open(source, position)
     const baseOffset = baseOffsetAt(source, position)
-    const kept = this.#kept.take(count).fill(0)
-    let keptCount = 0
+    const kept: number[] = []
     let hasTombstone = false
     for (let index = 0; index < count; index++) {
       // Check at the first record too, because decompression may have used up the slice.
       if (index % RECORDS_PER_SLICE_CHECK === 0 && slices.isOver()) await slices.rest()
       this.#step(position)
       if (!isControl && !this.#stays(records, baseOffset, horizon)) continue
-      kept[index] = 1
-      keptCount++
+      kept.push(this.#cursor.start)
       if (this.#cursor.valueLength < 0 && this.#cursor.keyLength >= 0) hasTombstone = true
     }
+    const keptCount = kept.length
     if (keptCount === 0) {
       this.#drop(source, position, count, sink)
       return
@@ -367,8 +365,8 @@ export class CleanedTransactions {
 export interface Rebuild {
   /** The decompressed records of the batch. */
   readonly records: Buffer
-  /** One entry per record: 1 if it is retained. */
-  readonly kept: Uint8Array
+  /** The position in `records` of each one that is retained. */
+  readonly kept: readonly number[]
   /** The delete horizon (KIP-534), if this pass assigns one. */
   readonly deleteHorizonMs: number | undefined
 }
@@ -384,19 +382,17 @@ function rebuildBatch(
 ): Buffer {
   const { records, kept, deleteHorizonMs } = rebuild
   const baseTimestamp = baseTimestampAt(source, position)
-  const target = scratch.take(RECORDS_AT + recordsBytesMax(records, kept, deleteHorizonMs))
+  const target = scratch.take(RECORDS_AT + recordsBytesMax(rebuild))
   const cursor = new RecordCursor()
-  cursor.reset(records, 0, records.length)
+  const count = kept.length
   let maxTimestamp = NO_TIMESTAMP
-  let count = 0
   let at = RECORDS_AT
-  for (let index = 0; index < kept.length; index++) {
+  for (const start of kept) {
+    cursor.reset(records, start, records.length)
     const isThere = cursor.next()
     assert(isThere, 'the records were validated')
-    if (kept[index] === 0) continue
     const timestamp = baseTimestamp + cursor.timestampDelta
     maxTimestamp = Math.max(maxTimestamp, safeTimestamp(timestamp))
-    count++
     at =
       deleteHorizonMs === undefined
         ? at + records.copy(target, at, cursor.start, cursor.end)
@@ -407,7 +403,7 @@ function rebuildBatch(
 }
 
 /** Upper bound for the rebuilt records, whose timestamp delta and length varints may grow. */
-function recordsBytesMax(records: Buffer, kept: Uint8Array, deleteHorizonMs: number | undefined) {
+function recordsBytesMax({ records, kept, deleteHorizonMs }: Rebuild): number {
   return records.length + (deleteHorizonMs === undefined ? 0 : kept.length * 12)
 }
 

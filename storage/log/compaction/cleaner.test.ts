@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { isDeepStrictEqual } from 'node:util'
 import type { Clock } from '../../../base/clock.ts'
 import { CorruptionError } from '../../../base/errors.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
@@ -11,6 +12,7 @@ import {
   deleteHorizonAt,
 } from '../../../base/wire/batch/batch-layout.ts'
 import { CODECS } from '../../../base/wire/batch/compression.ts'
+import { decodeBatches } from '../../../base/wire/batch/records.ts'
 import { MemoryLog } from '../testing/cleaner-fixture.ts'
 import { Cleaner, type CleanerCheckpoint } from './cleaner.ts'
 
@@ -444,6 +446,53 @@ describe('storage/log/compaction/cleaner', () => {
       return read(...place)
     }
     assert.equal((await cleaner.clean(log, NOW_MS)).isComplete, false)
+  })
+
+  /** Returns a log of about 16 MB in batches of up to 3 MB, and the values that it must keep. */
+  function largeLog() {
+    const { cleaner, log } = setUp()
+    const random = new SimRandom(SEED)
+    const values = Array.from({ length: 22 }, (_, at) =>
+      String(at % 10).repeat(at % 4 === 0 ? 2e6 + random.below(1e6) : random.below(200_000) + 1),
+    )
+    for (const [at, value] of values.entries()) log.append(['old', 'x'], [`key ${at}`, value])
+    log.append(['old', 'last'])
+    log.roll()
+    const segment = log.segments[0]!
+    segment.readAsync = async (target, start, length, position) => {
+      await undefined
+      return segment.bytes.copy(target, start, position, position + length)
+    }
+    return { cleaner, log, values: [...values, 'last'] }
+  }
+
+  it('compacts batches that span its reads or exceed its buffers', async () => {
+    const { cleaner, log, values } = largeLog()
+    assert.equal((await cleaner.clean(log, NOW_MS)).droppedRecords, 22)
+    const kept = decodeBatches(log.segments[0]!.bytes).map(({ value }) => String(value))
+    assert.ok(isDeepStrictEqual(kept, values), `seed ${SEED}`)
+  })
+
+  it('installs nothing if any fsync of its output fails', async () => {
+    let failures = 0
+    for (let isComplete = false; !isComplete;) {
+      const { cleaner, log } = largeLog()
+      const [before, start] = [log.segments[0], log.startCleaned.bind(log)]
+      const failure = new Error('the fsync failed')
+      let syncs = 0
+      log.startCleaned = (baseOffset) =>
+        Object.assign(start(baseOffset), {
+          async sync() {
+            if (syncs++ === failures) throw failure
+          },
+        })
+      const outcome = await cleaner.clean(log, NOW_MS).catch((error: unknown) => error)
+      isComplete = syncs <= failures++
+      assert.equal(outcome === failure, !isComplete)
+      assert.equal(log.segments[0] === before, !isComplete)
+      assert.deepEqual(log.unfinished, [])
+    }
+    assert.ok(failures > 2)
   })
 
   it('yields to the event loop between time slices', async () => {

@@ -303,7 +303,9 @@ class Pass implements AbortedSource {
   readonly #dropsTombstones: boolean
   /** The log's truncation count when the pass began. */
   readonly #cuts: number
-  #buffer = Buffer.allocUnsafe(READ_BYTES)
+  /** One buffer is being filled while the batches in the other are visited. */
+  #next: Buffer = Buffer.allocUnsafe(READ_BYTES)
+  #spare: Buffer = Buffer.allocUnsafe(READ_BYTES)
   /** The offset after the last batch visited in the current segment. */
   #nextOffset = 0
 
@@ -433,21 +435,39 @@ class Pass implements AbortedSource {
     let filePosition = 0
     let filled = 0
     this.#nextOffset = segment.baseOffset
-    while (filePosition + filled < segment.sizeBytes) {
-      if (this.#deps.isStopped()) throw new LogChanged()
-      this.checkLog()
-      const room = Math.min(this.#buffer.length - filled, segment.sizeBytes - filePosition - filled)
-      const read = await segment.readAsync(this.#buffer, filled, room, filePosition + filled)
-      if (read === 0) throw this.#corruption(segment, 'its file has become shorter')
-      this.#deps.tally.readBytes += read
-      filled += read
-      const used = await this.#visitBuffer(segment, { filePosition, filled }, visit)
-      if (used < 0) return
-      this.#keepRest(used, filled)
-      filePosition += used
-      filled -= used
+    let reading = this.#read(segment, filePosition, filled)
+    try {
+      while (reading !== undefined) {
+        const read = await reading
+        if (read === 0) throw this.#corruption(segment, 'its file has become shorter')
+        this.#deps.tally.readBytes += read
+        const chunk = this.#next.subarray(0, filled + read)
+        const used = wholeBytesOf(chunk)
+        this.#swapBuffers(chunk.subarray(used))
+        filled = chunk.length - used
+        // The next chunk is read while this one is visited.
+        reading = this.#read(segment, filePosition + used, filled)
+        if (!(await this.#visitChunk(segment, chunk, filePosition, visit))) return
+        filePosition += used
+      }
+    } finally {
+      await Promise.allSettled([reading])
     }
     if (filled > 0) throw this.#corruption(segment, 'its last batch is truncated')
+  }
+
+  /**
+   * Fills the next buffer, which has `filled` bytes from `filePosition` on. Returns undefined at
+   * the end of the segment.
+   */
+  #read(segment: CleanableSegment, filePosition: number, filled: number) {
+    const room = Math.min(this.#next.length, segment.sizeBytes - filePosition) - filled
+    if (room <= 0) return undefined
+    if (this.#deps.isStopped()) throw new LogChanged()
+    this.checkLog()
+    const reading = segment.readAsync(this.#next, filled, room, filePosition + filled)
+    reading.catch(() => {}) // The caller gets any error when it awaits the read.
+    return reading
   }
 
   /** Reports corruption, unless the segment was truncated or removed during the read. */
@@ -458,30 +478,28 @@ class Pass implements AbortedSource {
     return new CorruptionError(path, what, { cause })
   }
 
-  /**
-   * Visits the whole batches in buffer[0, filled), which was read at `filePosition`. Returns their
-   * total size, or -1 if `visit` returned false.
-   */
-  async #visitBuffer(
+  /** Visits the whole batches of a chunk. Returns false if `visit` did. */
+  async #visitChunk(
     segment: CleanableSegment,
-    { filePosition, filled }: { filePosition: number; filled: number },
+    chunk: Buffer,
+    filePosition: number,
     visit: VisitBatch,
-  ): Promise<number> {
+  ): Promise<boolean> {
     let at = 0
     try {
       for (;;) {
-        const size = verifyBatch(this.#buffer, at, filled)
-        if (size === 0) return at
+        const size = verifyBatch(chunk, at, chunk.length)
+        if (size === 0) return true
         if (this.#deps.slices.isOver()) await this.#deps.slices.rest()
         // Mutation test: compact-misplaced-batch
-        if (!segment.isInPlace(this.#buffer, at, filePosition + at, this.#nextOffset)) {
+        if (!segment.isInPlace(chunk, at, filePosition + at, this.#nextOffset)) {
           throw new CorruptionError(
             `record batch at byte ${filePosition + at}`,
             'its offsets do not match its position in the segment',
           )
         }
-        this.#nextOffset = lastOffsetAt(this.#buffer, at) + 1
-        if (!(await visit(this.#buffer, at))) return -1
+        this.#nextOffset = lastOffsetAt(chunk, at) + 1
+        if (!(await visit(chunk, at))) return false
         at += size
         if (this.#deps.slices.isOver()) await this.#deps.slices.rest()
       }
@@ -496,17 +514,27 @@ class Pass implements AbortedSource {
     return this.#log.cuts === this.#cuts && this.#log.compaction.closedSegments().includes(segment)
   }
 
-  /** Moves the partial batch in buffer[at, filled) to the front, growing the buffer if needed. */
-  #keepRest(at: number, filled: number): void {
-    const size = filled - at >= LOG_OVERHEAD_BYTES ? batchSizeAt(this.#buffer, at) : RECORDS_AT
-    if (size <= this.#buffer.length) {
-      this.#buffer.copyWithin(0, at, filled)
-      return
-    }
-    const larger = Buffer.allocUnsafe(size)
-    this.#buffer.copy(larger, 0, at, filled)
-    this.#buffer = larger
+  /** Begins the other buffer with a partial batch, growing it if needed, and makes it the next. */
+  #swapBuffers(rest: Buffer): void {
+    const size = rest.length >= LOG_OVERHEAD_BYTES ? batchSizeAt(rest, 0) : RECORDS_AT
+    // The size has not been verified yet, so the buffer grows in steps.
+    const sizeBytes = Math.max(rest.length, Math.min(size, 2 * rest.length))
+    const next = sizeBytes <= this.#spare.length ? this.#spare : Buffer.allocUnsafe(sizeBytes)
+    rest.copy(next)
+    this.#spare = this.#next
+    this.#next = next
   }
+}
+
+/** The size of the batches at the start of `chunk` that are whole, if their lengths are right. */
+function wholeBytesOf(chunk: Buffer): number {
+  let at = 0
+  while (at + RECORDS_AT <= chunk.length) {
+    const size = batchSizeAt(chunk, at)
+    if (size < RECORDS_AT || at + size > chunk.length) break
+    at += size
+  }
+  return at
 }
 
 /** Buffers batches so that small ones are not written individually. */
