@@ -11,7 +11,7 @@ const LOOP_WRITE_MAX = 14
 /** Longer text is measured first, instead of reserving three bytes for each code unit. */
 const UNMEASURED_MAX = 16 * 1024
 const FLOAT_DIGITS_MAX = 9
-/** A double holds the product of a float and any of these exactly, so no text is needed to round. */
+/** A double holds the product of a float and any of these exactly, so rounding needs no text. */
 const POWERS_OF_TEN = Array.from({ length: 13 }, (_, exponent) => Number(`1e${exponent}`))
 
 /** An integer that a double can hold exactly becomes a number. */

@@ -15,8 +15,6 @@ function nameLists(): string[][] {
 }
 
 describe('schemas/objects', () => {
-  afterEach(() => assert.ok(!('injected' in globalThis)))
-
   it('builds an object with any names', () => {
     const random = new Choices(SEED)
     for (const names of nameLists()) {

@@ -51,10 +51,10 @@ function enter(depth: number): void {
   if (--budget.itemsLeft < 0 || depth > NESTING_MAX) throw limitReached()
 }
 
-const limitReached = () =>
-  new Error(
-    `the data has more than ${budget.itemsLeft < 0 ? `${EMPTY_ITEMS_MAX} items` : `${NESTING_MAX} levels`}`,
-  )
+function limitReached(): Error {
+  const limit = budget.itemsLeft < 0 ? `${EMPTY_ITEMS_MAX} items` : `${NESTING_MAX} levels`
+  return new Error(`the data has more than ${limit}`)
+}
 
 /** Returns the fields of the reader that each field of the writer fills, and those that remain. */
 function planOf(writer: AvroRecord, reader: AvroRecord) {

@@ -23,7 +23,7 @@ function keyOf(value: unknown): string {
   return `{${names.map((name) => `${keyOf(name)}:${keyOf((value as JsonObject)[name])}`)}}`
 }
 
-/** Returns the index of the first item that occurs again, and the index of its second occurrence. */
+/** Returns the index of the first item that occurs again, and that of its second occurrence. */
 export function duplicateIn(items: readonly unknown[]): [number, number] | undefined {
   if (items.length < 2) return undefined
   const firstIndexes = new Map<string, number>()
@@ -35,7 +35,7 @@ export function duplicateIn(items: readonly unknown[]): [number, number] | undef
   return pair
 }
 
-/** Compares the numbers as they are printed, so that 0.3 is a multiple of 0.1. */
+/** Compares the numbers as they are printed, so that 0.15 is a multiple of 0.05. */
 export function isMultipleOf(value: number, step: number): boolean {
   if (!Number.isFinite(value) || !Number.isFinite(step) || step <= 0) return false
   if (Number.isSafeInteger(value) && Number.isSafeInteger(step)) return value % step === 0

@@ -1,4 +1,4 @@
-/** Resolves the references of a JSON Schema. An `$id` may occur twice, as in an inlined fragment. */
+/** Resolves the references of a JSON Schema. An `$id` may occur twice, as after inlining. */
 import { isObject, type JsonObject } from '../json-text.ts'
 import { own } from '../properties.ts'
 import { InvalidSchemaError, shown } from '../schema.ts'

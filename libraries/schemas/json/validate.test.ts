@@ -7,6 +7,7 @@ import { serialize } from '../history.ts'
 import type { JsonObject } from '../json-text.ts'
 import { Choices, HOSTILE_TEXTS } from '../testing/choices.ts'
 import { JsonCases } from '../testing/json-cases.ts'
+import { dateOf } from '../times.ts'
 import { JsonSchema } from './load.ts'
 
 const NATIVE = { style: 'native' } as const
@@ -90,7 +91,7 @@ describe('schemas/json/validate', () => {
     const values = [
       { a: undefined },
       { a: () => {} },
-      { a: new Date(0) },
+      { a: dateOf(0) },
       { a: hidden('toJSON', () => 1) },
       hidden('a', {}),
       Object.create({ a: {} }),

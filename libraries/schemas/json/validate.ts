@@ -5,7 +5,7 @@
  * If several keywords fail, the last one is reported, with the innermost cause that it has. The
  * problems are worded as in `@cfworker/json-schema` (MIT licence).
  */
-import type { JsonObject } from '../json-text.ts'
+import { isObject, type JsonObject } from '../json-text.ts'
 import { areEqual, codePointsIn, duplicateIn, isMultipleOf, pointerTo } from './comparisons.ts'
 import type { JsonNode } from './references.ts'
 
@@ -44,7 +44,7 @@ type Keywords = Partial<
     }
 >
 
-/** The type of each kind of value. A number is an integer, a fraction, or too large for a double. */
+/** The type of each kind of value. A number is an integer, a fraction, or beyond a double. */
 const TYPE_NAMES = ['null', 'boolean', 'number', 'number', 'number', 'string', 'array', 'object']
 const [NULL, BOOLEAN, INTEGER, FRACTION, INFINITE, STRING, ARRAY, OBJECT] = [0, 1, 2, 3, 4, 5, 6, 7]
 
@@ -147,7 +147,7 @@ export class Validator {
   }
 
   #ruleOf(node: JsonNode): Rule {
-    if (typeof node !== 'object') return node === false ? this.#never : this.#always
+    if (!isObject(node)) return node === false ? this.#never : this.#always
     return this.#rules.getOrInsertComputed(
       node,
       () => new Rule((kind) => this.#checkOf(node, kind)),
@@ -278,7 +278,7 @@ export class Validator {
       let cause: Failure | undefined
       let expected = declared.first
       for (const name in value) {
-        // biome-ignore lint/suspicious/noPrototypeBuiltins: V8 makes only this form free in a for-in.
+        // biome-ignore lint/suspicious/noPrototypeBuiltins: Only this form is free in a for-in.
         if (!Object.prototype.hasOwnProperty.call(value, name)) continue
         const member = expected?.name === name ? expected : declared.byName.get(name)
         if (member?.rule === undefined) hasOthers = true
@@ -456,9 +456,9 @@ export class Validator {
         count++
       }
       if (min === undefined && count === 0) return 'Array does not contain item matching schema.'
-      const found = `items matching schema.${count < min! ? ' Only' : ''} ${count} items were found.`
-      if (count < min!) return `Array must contain at least ${min} ${found}`
-      return count > max! ? `Array may contain at most ${max} ${found}` : undefined
+      const [what, found] = ['items matching schema.', `${count} items were found.`]
+      if (count < min!) return `Array must contain at least ${min} ${what} Only ${found}`
+      return count > max! ? `Array may contain at most ${max} ${what} ${found}` : undefined
     }
   }
 }
@@ -542,7 +542,8 @@ function valueChecks(keywords: Keywords, kind: number): (Check<unknown> | undefi
       const isInteger = kind === INTEGER || (kind === INFINITE && type === 'integer')
       if (types.includes(TYPE_NAMES[kind]!) || (isInteger && types.includes('integer')))
         return undefined
-      const problem = `Instance type "${TYPE_NAMES[kind]}" is invalid. Expected "${types.join('", "')}".`
+      const expected = types.join('", "')
+      const problem = `Instance type "${TYPE_NAMES[kind]}" is invalid. Expected "${expected}".`
       return () => problem
     }),
     keyword(keywords.const, (one) => among([one], () => JSON.stringify(one))),

@@ -154,7 +154,7 @@ export class MessageDecoder {
     this.#build = objectReader(parts)
   }
 
-  /** Skips unknown fields. An absent field is left out if it has presence, and is zero otherwise. */
+  /** Skips unknown fields. An absent field is left out if it has presence, or else is zero. */
   decode(bytes: Buffer, start: number, depth: number): Data {
     const { top } = stack
     try {

@@ -1,4 +1,5 @@
 /** Generates Avro schemas, and values of them in the `native` style. */
+import { dateOf } from '../times.ts'
 import { type Choices, HOSTILE_NAMES } from './choices.ts'
 
 export interface AvroCase {
@@ -102,14 +103,9 @@ export class AvroCases {
         '__proto__',
         () => random.pick(HOSTILE_NAMES),
       ],
-      [
-        'long',
-        logical('long', 'timestamp-millis'),
-        1,
-        () => new Date(1001 * random.uint32() - 2e12),
-      ],
+      ['long', logical('long', 'timestamp-millis'), 1, () => dateOf(1001 * random.uint32() - 2e12)],
       ['long', logical('long', 'timestamp-micros'), 1, () => random.integer(64, true)],
-      ['int', logical('int', 'date'), 1, () => new Date(86_400_000 * (random.below(99) - 9))],
+      ['int', logical('int', 'date'), 1, () => dateOf(86_400_000 * (random.below(99) - 9))],
       ['bytes', decimal, '\x01', () => `${random.below(99) - 50}.25`],
     ])
     return { json, fallback, family, value }

@@ -1,12 +1,15 @@
 /** The random choices that the generators of schemas and values share. */
 import { SimRandom } from '../../../base/sim/random.ts'
 
-/** Text that would break out of a literal, a comment or a plain object if it were not escaped. */
+/**
+ * Text that would break out of a literal, a comment or a plain object if it were not escaped. No
+ * function `injected` exists, so running any of it throws.
+ */
 export const HOSTILE_TEXTS = [
   ...['__proto__', 'constructor', 'toString', 'hasOwnProperty', 'valueOf'],
   ...['"', "'", '`', '\\', '\\"', '\n', '\r', '\u2028', '\u2029', '\0', '*/', '//', '', '0', '~/#'],
-  ...['"', "'", '`', '\n', '*/'].map((end) => `${end}]=globalThis.injected=1;//`),
-  ...['"+(globalThis.injected=1)+"', '":globalThis.injected=1,"', '$'.concat('{injected=1}')],
+  ...['"', "'", '`', '\n', '*/'].map((end) => `${end}]=injected();//`),
+  ...['"+(injected())+"', '":injected(),"', '$'.concat('{injected()}')],
 ]
 
 /** Identifiers that mean something to JavaScript, or to generated code. */

@@ -73,7 +73,10 @@ export class JsonCases {
       unevaluatedProperties unevaluatedItems`.split(/\s+/)
     return {
       ...Object.fromEntries(single.map((keyword) => [keyword, node])),
-      ...{ allOf: list, anyOf: list, oneOf: list, prefixItems: list },
+      allOf: list,
+      anyOf: list,
+      oneOf: list,
+      prefixItems: list,
       items: () => (!isModern && random.oneIn(2) ? list() : node()),
       properties: () => this.#named(node),
       patternProperties: () => ({ '^a': node(), b$: node() }),

@@ -37,8 +37,6 @@ function* casesOf(format: Format, random: Choices) {
 const record = (...fields: object[]) => ({ type: 'record', name: 'R', fields })
 
 describe('schemas/generated-schemas', () => {
-  afterEach(() => assert.ok(!('injected' in globalThis)))
-
   for (const format of ['AVRO', 'PROTOBUF'] as const) {
     it(`reads back what it writes in ${format}, whatever the names`, () => {
       for (const { text, encode, decode, value } of casesOf(format, new Choices(SEED))) {
