@@ -341,7 +341,7 @@ function unionEncoder(
     const name = kind === RECORD ? onlyNameOf(value as JsonObject) : undefined
     const named = name === undefined ? undefined : byName.get(name)
     const choices =
-      kind === STRING || kind === OTHER
+      kind !== RECORD
         ? byKind[kind]!.toSorted(
             (a, b) => a.rank - b.rank || costOf(a.type, value) - costOf(b.type, value),
           )

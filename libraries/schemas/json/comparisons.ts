@@ -35,7 +35,7 @@ export function duplicateIn(items: readonly unknown[]): [number, number] | undef
   return pair
 }
 
-/** Compares the numbers as they are printed, so that 0.15 is a multiple of 0.05. */
+/** Compares the numbers as they are printed, because a double rounds most decimals. */
 export function isMultipleOf(value: number, step: number): boolean {
   if (!Number.isFinite(value) || !Number.isFinite(step) || step <= 0) return false
   if (Number.isSafeInteger(value) && Number.isSafeInteger(step)) return value % step === 0
