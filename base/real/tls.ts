@@ -2,7 +2,7 @@
 
 import { constants, type X509Certificate } from 'node:crypto'
 import net from 'node:net'
-import tls from 'node:tls'
+import type * as tls from 'node:tls'
 import { hostPort } from '../address.ts'
 import { messageOf, ServerIdentityError } from '../errors.ts'
 import type { CertificateDemand, ListenOptions } from '../network.ts'
@@ -10,6 +10,9 @@ import { asTrustAnchors } from '../pem.ts'
 import { CertifiedClients } from './certified-clients.ts'
 import type { OnBytes } from './receive.ts'
 import type { TlsTrust } from './tls-trust.ts'
+
+/** Loading this module slows down the start of a command, which may not need it. */
+const nodeTls = () => process.getBuiltinModule('node:tls')
 
 export interface TlsCertificate {
   /** The certificate followed by any intermediate CA certificates, in PEM format. */
@@ -76,7 +79,7 @@ export class TlsListeners {
 
   /** Replaces the certificate. Throws, and keeps the old one, if the new one is unusable. */
   renew(certificate: TlsCertificate): void {
-    tls.createSecureContext(this.#contextOf(certificate))
+    nodeTls().createSecureContext(this.#contextOf(certificate))
     const { authorities = '' } = certificate
     if (authorities !== this.#certificate.authorities) this.#clients.trustOnly(authorities)
     this.#certificate = certificate
@@ -90,7 +93,7 @@ export class TlsListeners {
   ): net.Server {
     const { asksCertificate: asks = 'none', beforeHandshake } = options
     // This server does not listen. It is given only the connections that were admitted.
-    const secure = tls.createServer({
+    const secure = nodeTls().createServer({
       ...this.#contextOf(this.#certificate),
       // Untrusted clients are rejected below, where the reason can be reported.
       ...(asks !== 'none' && { requestCert: true, rejectUnauthorized: false }),
@@ -212,12 +215,12 @@ export class TlsListeners {
 
 /** Creates a context for connections that a library opens itself. */
 export const secureContextOf = (options: tls.SecureContextOptions): tls.SecureContext =>
-  tls.createSecureContext(options)
+  nodeTls().createSecureContext(options)
 
 /** Explains why OpenSSL will not present a certificate, or returns undefined if it will. */
 export function whyUnusable({ chain, key }: TlsCertificate): string | undefined {
   try {
-    tls.createSecureContext({ cert: chain, key })
+    nodeTls().createSecureContext({ cert: chain, key })
     return undefined
   } catch (error) {
     const reason = messageOf(error)
@@ -244,14 +247,14 @@ export class TlsClient {
   connect(target: net.TcpNetConnectOpts, onBytes: OnBytes): tls.TLSSocket {
     const { authorities, checksHost, identity, options, accepted } = this.#trust
     const { host = '' } = target
-    this.#context ??= tls.createSecureContext({
+    this.#context ??= nodeTls().createSecureContext({
       ...(authorities !== undefined && { ca: asTrustAnchors(authorities) }),
       ...(identity !== undefined && { cert: identity.chain, key: identity.key }),
       ecdhCurve: CURVES,
       ...(options?.secureProtocol === undefined && { minVersion: 'TLSv1.2' }),
       ...options,
     })
-    const socket = tls.connect({
+    const socket = nodeTls().connect({
       ...target,
       secureContext: this.#context,
       // SNI does not allow IP addresses.
@@ -287,7 +290,7 @@ function identityCheck(options: TlsTrust['options'], accepted: Set<string>) {
 
 /** Returns the peer's certificate in DER format, or undefined if it presented no trusted one. */
 export function certificateOf(socket: net.Socket): Buffer | undefined {
-  if (!(socket instanceof tls.TLSSocket) || !socket.authorized) return undefined
+  if (!(socket instanceof nodeTls().TLSSocket) || !socket.authorized) return undefined
   return socket.getPeerX509Certificate()?.raw
 }
 
