@@ -206,6 +206,24 @@ describe('http/records', () => {
     }
   })
 
+  it('exports in time order across many steps of each partition', async () => {
+    await create('many', 3)
+    const records = range(0, 12_000).map((n) => ({
+      value: Buffer.from(
+        `${n} `.padEnd(n % 4000 === 0 ? 200_000 : 400, n % 4000 === 0 ? '\0' : 'x'),
+      ),
+      partition: n % 11 === 0 ? 2 : n % 2,
+      timestampMs: FIRST_MS + n,
+    }))
+    await new Producer(client).send('many', records)
+    const body = await text(await api.open('exportRecords', { topic: 'many', limit: 11_000 }))
+    const lines = body.trimEnd().split('\n')
+    assert.deepEqual(
+      lines.map((line) => Number.parseInt(JSON.parse(line).value, 10)),
+      range(1000, 12_000),
+    )
+  })
+
   it('streams a record that is far larger than its batch, or truncates it', async () => {
     await create('huge')
     const value = Buffer.alloc(3_000_000, 'é')
