@@ -44,7 +44,9 @@ const sumOf = async (site: Site, count: number) => {
 
 /** Returns the errors of the processes that have stopped for a misplaced key. */
 const reasonsOf = ({ running }: Site) =>
-  [...running.values()].flatMap((run) => run.health().reason?.match(/.*its key .*/s) ?? [])
+  [...running.values()].flatMap(
+    (run) => run.health().reason?.match(/.*(?:its key|a key of) .*/s) ?? [],
+  )
 const isStopped = (site: Site) => reasonsOf(site).length > 0
 
 describe('a table with another partitioner', () => {
@@ -53,9 +55,8 @@ describe('a table with another partitioner', () => {
       await prepare(site)
       await site.write('orders', recordsOf(0, usual))
       for (const name of ['first', 'second']) {
-        const run = await site.start(name, shop('rows'))
-        await site.runFor(2000)
-        assert.match(run.health().reason!, /t.table\('rows-all', rows, \{ global: true \}\)/)
+        const advice = /t.table\('rows-all', rows, \{ global: true \}\)/
+        await assert.rejects(site.start(name, shop('rows')), advice)
       }
       const global = app('shop', (t) => {
         t.stream(topicOf('orders'))
@@ -174,8 +175,10 @@ describe('misplaced keys whose state another process has', () => {
       Site.play('spaces', async (site) => {
         for (const name of ['rows', 'orders', 'out']) await site.create(name, COUNT)
         const spaced = ids.map((id) => `{"region": "eu", "id": ${id}}`)
+        await play(site, lookup, processes, [])
         await site.write('rows', written(spaced, crc))
-        assert.ok(await play(site, lookup, processes, written(compact, murmur)))
+        assert.ok(await play(site, lookup, 0, written(compact, murmur)))
+        await assert.rejects(site.start('later', lookup), /a key of rows is not in the partition/)
       }))
 
     it(`stop one of ${processes} processes if two producers share a stream`, () =>

@@ -47,13 +47,14 @@ const upTo = (count: number) => Array.from({ length: count }, (_, at) => at + 1)
 
 interface Release {
   readonly hasKeyBy: boolean
+  readonly partitioner?: 'any'
   /** The partitioner of the table that it looks up, or 'empty' for a table without rows. */
   readonly lookup?: Partitioner | 'empty' | undefined
 }
 
-function programOf(kind: keyof typeof KINDS, { hasKeyBy, lookup }: Release) {
+function programOf(kind: keyof typeof KINDS, { hasKeyBy, lookup, partitioner }: Release) {
   const program = app('meter', (t) => {
-    let usage: Numbers = t.stream(numbers('usage'))
+    let usage: Numbers = t.stream(numbers('usage'), partitioner && { partitioner })
     if (hasKeyBy) usage = usage.keyBy('by-key', (_, key) => key, string)
     if (lookup !== undefined) {
       const rows = t.table(lookup, numbers(lookup))
@@ -70,6 +71,14 @@ function write(site: Site, name: string, partitioner: Partitioner, values: numbe
     return values.map((value) => ({ key, value, partition }))
   })
   return site.write(name, records)
+}
+
+/** Returns the counts that have been written for each key, which must be the same for all. */
+async function countsOf(site: Site, count: number): Promise<number[]> {
+  const byKey = Map.groupBy(await site.read('out', count * KEYS.length), ([key]) => key)
+  const [first, ...others] = KEYS.map((key) => (byKey.get(key) ?? []).map(([, n]) => n as number))
+  for (const other of others) assert.deepEqual(other, first)
+  return first!
 }
 
 function play(kind: keyof typeof KINDS, producer: Partitioner, releases: readonly Release[]) {
@@ -97,12 +106,8 @@ function play(kind: keyof typeof KINDS, producer: Partitioner, releases: readonl
       await site.start(`host-${at}`, () => programOf(kind, running))
       const expected = KINDS[kind].results(at + 1)
       await site.runFor(3000)
-      const results = await site.read('out', KEYS.length * expected.length)
+      assert.deepEqual(await countsOf(site, expected.length), expected, `release ${at}`)
       await site.stop(`host-${at}`)
-      for (const key of KEYS) {
-        const values = results.flatMap(([one, value]) => (one === key ? (value as number) : []))
-        assert.deepEqual(values, expected, `${key} after release ${at}`)
-      }
     }
   })
 }
@@ -118,6 +123,81 @@ describe('the placement of state', () => {
     it(`is kept by a ${kind} that gains a keyBy and a lookup`, () =>
       play(kind, 'librdkafka', [direct, lookingUp('java'), lookingUp('empty'), rekeyed]))
   }
+
+  it('is not written by two releases that feed it from different topics', () =>
+    Site.play('handover', async (site) => {
+      for (const name of ['usage', 'out']) await site.create(name, PARTITIONS)
+      let count = 0
+      await site.start('old-0', () => programOf('count', direct))
+      for (const [at, release] of [rekeyed, direct].entries()) {
+        await write(site, 'usage', 'java', [1])
+        await site.runFor(2000)
+        const start = (name: string) => site.launch(name, () => programOf('count', release))
+        await assert.rejects(site.all.ask(start('early')), /cannot run beside the last one/)
+        await site.stop('early')
+        site.kill(`old-${at}`)
+        await site.all.ask(Promise.all([start(`old-${at + 1}`), start('second')]))
+        await write(site, 'usage', 'java', [1])
+        count += 2
+        assert.deepEqual(await countsOf(site, count), upTo(count))
+        await site.stop('second')
+      }
+    }))
+
+  it("is not given up for the partitioner 'any' once a keyBy has placed it", () =>
+    Site.play('any', async (site) => {
+      for (const name of ['usage', 'out']) await site.create(name, PARTITIONS)
+      await write(site, 'usage', 'librdkafka', [1])
+      await site.start('a', () => programOf('count', rekeyed))
+      await site.runFor(2000)
+      await site.stop('a')
+      const start = site.start('b', () => programOf('count', { ...direct, partitioner: 'any' }))
+      await assert.rejects(start, /keep the keyBy/)
+    }))
+
+  it('rejects a table with a misplaced row before any process has joined the group', () =>
+    Site.play('table', async (site) => {
+      for (const name of ['usage', 'out', 'java']) await site.create(name, PARTITIONS)
+      await write(site, 'usage', 'librdkafka', [1])
+      await site.start('a', () => programOf('count', direct))
+      await site.runFor(2000)
+      await write(site, 'java', 'java', [1])
+      const start = site.start('b', () => programOf('count', { ...direct, lookup: 'java' }))
+      await assert.rejects(start, /a key of java .*global: true/)
+    }))
+
+  for (const hasKeyBy of [false, true]) {
+    it(`does not depend on a topic that meets no state, keyBy ${hasKeyBy}`, () =>
+      Site.play('stateless', async (site) => {
+        for (const name of ['usage', 'out', 'other', 'audit']) await site.create(name, PARTITIONS)
+        await write(site, 'other', 'librdkafka', [1])
+        for (const count of [1, 2]) {
+          await write(site, 'usage', 'java', [1])
+          await site.start('a', () =>
+            app('meter', (t) => {
+              const other = count === 2 || !hasKeyBy ? t.stream(numbers('other')) : undefined
+              let usage: Numbers = t.stream(numbers('usage'))
+              if (hasKeyBy) usage = usage.keyBy('by-key', (_, key) => key, string)
+              KINDS.count.build(usage)
+              other?.merge(usage).to(numbers('audit'))
+            }),
+          )
+          assert.deepEqual(await countsOf(site, count), upTo(count))
+          await site.stop('a')
+        }
+      }))
+  }
+
+  it('is kept by the advice for producers that change their partitioner', () =>
+    Site.play('advice', async (site) => {
+      for (const name of ['usage', 'out']) await site.create(name, PARTITIONS)
+      await write(site, 'usage', 'librdkafka', [1])
+      const run = await site.start('a', () => programOf('count', direct))
+      await write(site, 'usage', 'java', [1])
+      await assert.rejects(site.all.ask(run.finished), /keyBy.*pass the option accept/)
+      await site.start('b', () => programOf('count', rekeyed))
+      assert.deepEqual(await countsOf(site, 2), upTo(2))
+    }))
 
   for (const seed of seeds(shortOrLong(4, 60), 1)) {
     it(`is kept or stops the start in generated releases (seed ${seed})`, () => {

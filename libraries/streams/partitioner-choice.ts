@@ -13,11 +13,16 @@ import { BatchReader, type FetchedBatches } from '../client/fetched-batches.ts'
 import { Fetcher } from '../client/fetcher.ts'
 import { ownKeyOf } from '../client/topics/own-key.ts'
 import { operatorOf } from './doubts.ts'
-import type { Part, Source } from './graph/graph.ts'
-import { declaredIn, type PartitionerName, partitionBy } from './graph/partitioners.ts'
+import { type Node, type Part, type Source, topicsOf } from './graph/graph.ts'
+import {
+  declaredIn,
+  type PartitionerName,
+  partitionBy,
+  statefulSourcesOf,
+} from './graph/partitioners.ts'
 import { PlacedState, type PlacementDeps, type StoredNotes } from './placed-state.ts'
 import { StateError } from './state-error.ts'
-import type { Store } from './stores/store.ts'
+import { remedyOf, wrongPartition } from './tasks/key-check.ts'
 
 /** The number of distinct keys to sample, enough to make a chance match unlikely. */
 const SAMPLE_KEYS = 12
@@ -40,7 +45,7 @@ export class PartitionerChoice {
   readonly #part: Part
   readonly #notes: StoredNotes
   readonly #state: PlacedState
-  /** The input topics that other programs write. */
+  /** The input topics that other programs write, and whose keys meet state. */
   readonly #topics: readonly Source['topic'][]
   #isSampled = false
 
@@ -50,15 +55,15 @@ export class PartitionerChoice {
     this.#notes = deps.notes
     this.#state = new PlacedState(deps, part)
     // A table decides, because a stream is easier to repartition, and stops before it misses a row.
-    const sources = part.sources.toSorted((a, b) => Number(!a.store) - Number(!b.store))
+    const sources = statefulSourcesOf(part).toSorted((a, b) => Number(!a.store) - Number(!b.store))
     this.#topics = sources.flatMap(({ source }) => (source!.isOwn ? [] : [source!.topic]))
-    this.hasRepartitionTopic = this.#topics.length < part.sources.length
+    this.hasRepartitionTopic = part.sources.some(({ source }) => source!.isOwn)
     this.hasUnknownPlacement = part.sources.some(({ source }) => source!.partitioner === 'any')
   }
 
-  /** Whether only the state has asked for another partitioner than Java's. */
+  /** Whether keys are repartitioned by a partitioner that neither Java nor an input topic has. */
   get isInherited(): boolean {
-    return this.name !== 'java' && this.hasRepartitionTopic && this.#stored() === undefined
+    return this.name !== 'java' && this.hasRepartitionTopic && !this.#noted().includes(this.name)
   }
 
   /** Chooses the partitioner if possible. Throws UserError if records would miss their state. */
@@ -83,7 +88,7 @@ export class PartitionerChoice {
       return
     }
     if (this.isDecided) return
-    const name = await this.#fitting([...this.#state.noted, ...KNOWN])
+    const name = await this.#fitting([...this.#state.noted, ...this.#noted(), ...KNOWN])
     // A fetched record may have decided meanwhile.
     if (this.isDecided) return
     this.name = name
@@ -131,31 +136,40 @@ export class PartitionerChoice {
 
   /** Returns the first partitioner that fits the state. Throws UserError if none does. */
   async #fitting(candidates: readonly PartitionerName[]): Promise<PartitionerName> {
-    let stranded: Store | undefined
+    let stranded: Node | undefined
     for (const name of new Set(candidates)) {
-      const store = await this.#state.strandedBy(name)
-      if (store === undefined) return name
-      stranded ??= store
+      const node = await this.#state.strandedBy(name)
+      if (node === undefined) return name
+      stranded ??= node
     }
     throw this.#strandedError(stranded!, candidates)
   }
 
-  #strandedError(store: Store, candidates: readonly PartitionerName[]): UserError {
+  #strandedError(node: Node, candidates: readonly PartitionerName[]): UserError {
+    if (node.source !== undefined) {
+      const fault = `a key of ${node.source.topic.name} ${wrongPartition(candidates[0]!)}`
+      return conflict(`${fault}. ${remedyOf(this.#part, node)}`)
+    }
     const inputs = this.#topics.map(({ name }) => name).join(' and ')
     const placed =
       candidates.length > 1
         ? 'were placed by no known partitioner'
         : `were not placed by the partitioner '${candidates[0]}' of ${inputs}`
-    const problem = `the keys of ${operatorOf(store)} ${placed}, so records would miss their state`
-    const ways = [
-      this.hasRepartitionTopic && !store.isCopy && 'To keep the state, revert the change',
-      this.#part.stores.some((node) => node.store!.isCopy) &&
-        'A lookup finds every row of a table that is read with { global: true }, under a new name',
-      !this.hasRepartitionTopic &&
-        "If the producers' placement is right, declare it with the option partitioner: 'java', " +
+    const name = operatorOf(node.store!)
+    const problem = `the keys of ${name} ${placed}, so records would miss their state`
+    const ways = ['If a change of the program has caused this, revert it to keep the state']
+    if (this.#part.stores.some(({ source }) => source !== undefined)) {
+      ways.push(
+        'To keep the state and a lookup, read its table with { global: true } and a new name',
+      )
+    }
+    if (!this.hasRepartitionTopic) {
+      ways.push(
+        "If no keyBy has placed the state, declare the producers' partitioner: 'java', " +
           "'librdkafka', 'kafkajs-legacy', or 'any' for a rule of their own",
-    ].filter((way) => way !== false)
-    return store.isCopy ? conflict([problem, ...ways].join('. ')) : new StateError(problem, ways)
+      )
+    }
+    return new StateError(problem, ways)
   }
 
   #keyOf(topic: string): string {
@@ -163,8 +177,11 @@ export class PartitionerChoice {
   }
 
   #stored(): PartitionerName | undefined {
-    const names = this.#topics.map(({ name }) => this.#notes.noteOf(this.#keyOf(name)))
-    return names.find((name) => name !== undefined) as PartitionerName | undefined
+    return this.#noted(this.#topics.map(({ name }) => name))[0]
+  }
+
+  #noted(topics = topicsOf(this.#part)): PartitionerName[] {
+    return topics.flatMap((one) => (this.#notes.noteOf(this.#keyOf(one)) as PartitionerName) ?? [])
   }
 
   get #count(): number {

@@ -3,7 +3,8 @@
  * partitioned, for example by adding a `keyBy` or a lookup (decision 38).
  *
  * Invariant: a store has a note with a partitioner only while all its keys are in the partitions
- * where that partitioner puts them. Any other partitioner is first checked against every key.
+ * where that partitioner puts them. Any other partitioner is first checked against every key. That
+ * includes the unread rows of a table, whose lookups another process would miss and commit.
  */
 
 import { bytesOf } from '../../base/byte-text.ts'
@@ -20,7 +21,6 @@ import {
   type PartitionerName,
   partitionBy,
 } from './graph/partitioners.ts'
-import { committedPositions } from './predecessors.ts'
 import { TopicChangelog } from './state/changelog.ts'
 import { CLOCK_KEY, PREFIX, UINT32_BYTES, uint32At } from './state/layout.ts'
 import { querySourceOf } from './stores/foreign-records.ts'
@@ -65,12 +65,13 @@ export class PlacedState {
     return notes.flatMap((note) => (note ? (note.split(' ')[0] as PartitionerName) : []))
   }
 
-  /** Returns a store that has a key in another partition than a partitioner's. */
-  async strandedBy(partitioner: PartitionerName): Promise<Store | undefined> {
-    for (const { store } of this.#bound) {
+  /** Returns a node whose store has a key in another partition than a partitioner's. */
+  async strandedBy(partitioner: PartitionerName): Promise<Node | undefined> {
+    for (const node of this.#bound) {
+      const { store } = node
       const note = this.#deps.notes.noteOf(PLACEMENT_NOTE + store!.name)
       if (note === this.#noteOf(store!, partitioner)) continue
-      if (!(await this.#fits(store!, partitioner))) return store
+      if (!(await this.#fits(store!, partitioner))) return node
     }
     return undefined
   }
@@ -89,23 +90,17 @@ export class PlacedState {
   }
 
   async #fits(store: Store, partitioner: PartitionerName): Promise<boolean> {
-    const { cluster, app, waiter } = this.#deps
+    const { cluster, waiter } = this.#deps
     const ranges = await lookUpRanges(remoteRequests(cluster), store.changelog)
     if (ranges.length < 2) return true
-    // The rows that a table has yet to read are checked as records.
-    const positions = store.isCopy ? await committedPositions(cluster, app) : undefined
     const source = querySourceOf(store, waiter())
     for (const { partition, earliest, latest } of ranges) {
-      const read = positions?.find((one) => {
-        return one.topic === store.changelog && one.partition === partition
-      })
-      const end = Math.min(latest, positions ? (read?.offset ?? 0) : Infinity)
-      if (earliest >= end) continue
+      if (earliest === latest) continue
       const isMisplaced = (key: string) =>
         partitionBy(partitioner, bytesOf(key), ranges.length) !== partition
       const misplaced = new Set<string>()
       const log = await TopicChangelog.open(cluster, source, partition, async () => {})
-      for await (const { changes } of log.read(earliest, Math.min(end, await log.stableEnd()))) {
+      for await (const { changes } of log.read(earliest, await log.stableEnd())) {
         for (const [key, kept] of changes) {
           if (kept === null) misplaced.delete(key)
           else if (recordKeysOf(store, key, kept.value).some(isMisplaced)) misplaced.add(key)

@@ -15,6 +15,7 @@ import { Assignment } from './assignment.ts'
 import { Checkpoints } from './checkpoints.ts'
 import { isUnknownTopic, missingInput, withExplanation } from './error-messages.ts'
 import type { Definition } from './graph/definition.ts'
+import { awaitHandover } from './handover.ts'
 import { AppMetrics, familiesOf } from './metrics.ts'
 import { committedPositions } from './predecessors.ts'
 import {
@@ -141,6 +142,7 @@ export class Run implements RunContext {
   async start(): Promise<void> {
     const { commits, fetcher, membership } = this.#assignment
     if (this.phase.name === 'created') await this.prepare()
+    await this.withRetries(() => awaitHandover(this))
     await this.#readGlobals()
     await this.withRetries(() => this.#learnKeys())
     if (this.options.isDraining === true) await this.#stopClock()

@@ -20,6 +20,7 @@ import {
   startAtOf,
 } from './graph/definition.ts'
 import { internalTopicsOf } from './graph/topics.ts'
+import { HANDOVER_NOTE } from './handover.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
 import type { Output, Position, TopicPartition } from './partition.ts'
 import { PLACEMENT_NOTE } from './placed-state.ts'
@@ -77,6 +78,11 @@ export class StoredTopology {
     this.#topic = topologyTopicOf(app.name)
   }
 
+  /** The description of the last release that has started, as of the last `refresh`. */
+  get stored(): Topology {
+    return JSON.parse(this.#stored.get(KEY) ?? '{}') as Topology
+  }
+
   /**
    * Compares the program with the stored description and state, and writes nothing unless it fits.
    * Call this before the internal topics are created. Throws UserError, KafkaError or ClientError.
@@ -85,7 +91,7 @@ export class StoredTopology {
     const [cluster, app] = [this.#cluster, this.#app]
     for (const topic of inputsOf(app)) if (!this.#isOwn(topic)) await cluster.refresh(topic)
     await this.refresh()
-    const stored = JSON.parse(this.#stored.get(KEY) ?? '{}') as Topology
+    const { stored } = this
     const positions = await this.#checkedPositions(stored, checkpoints)
     await this.#checkInternalTopics(stored, positions)
     const topics = stateTopicsOf(app)
@@ -278,6 +284,7 @@ export class StoredTopology {
       if (nodes.some((node) => isDeclared(node, topic))) this.#notes.set(writesKeyOf(topic), '')
       else if (!this.#stored.has(writesKeyOf(topic))) this.#unwritten.add(topic)
     }
+    if (this.noteOf(HANDOVER_NOTE)) this.#notes.set(HANDOVER_NOTE, '')
     this.#isConfirmed = true
     await this.#writeNotes()
   }
@@ -300,6 +307,11 @@ export class StoredTopology {
   async note(key: string, value: string): Promise<void> {
     this.#notes.set(key, value)
     if (this.#isConfirmed) await this.#writeNotes()
+  }
+
+  /** Writes a note immediately, although the program has not started yet. */
+  announce(key: string, value: string): Promise<void> {
+    return this.#write([[key, value]])
   }
 
   async refresh(): Promise<void> {

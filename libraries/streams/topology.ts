@@ -6,6 +6,7 @@
 import type { UserError } from '../../base/errors.ts'
 import { commandOf } from '../../base/shell-command.ts'
 import { conflict } from '../client/admin/stream-apps.ts'
+import { isRepartitionTopic } from '../client/admin/stream-topics.ts'
 import { isExact } from '../client/topics/own-key.ts'
 import { type Doubt, operatorOf, rejectDoubts } from './doubts.ts'
 import { ROW_CHANGES } from './flow/tables/table.ts'
@@ -94,11 +95,13 @@ export function compareTopology(app: Definition, comparison: Comparison): Topolo
     // A foreign-key join follows its table in one node, and keeps its result in another.
     const id = node.store === undefined ? inputIdOf(name) : name
     const upstream = reachable([node], (one) => feedingOf(flow, one))
+    const isAny = declaredIn(flow.partOf(node)) === 'any'
     const own = {
       form: describeForm(node),
       keys: keysOf(flow, node),
       sources: sourcesIn(upstream),
       ...(node.store && { hasExactKeys: isExact(node.store.key) }),
+      ...(isAny && ({ hasAnyPlacement: true } as const)),
     }
     const before = stored[id]
     const { addedCount = 0, isRemoved } = before ?? {}
@@ -112,13 +115,11 @@ export function compareTopology(app: Definition, comparison: Comparison): Topolo
     const count = addedCount + Number(isAdded === true)
     const { holdsWork } = node
     const history = [...new Set([...(before?.history ?? []), ...historyOf(flow, upstream)])]
-    const isAny = declaredIn(flow.partOf(node)) === 'any'
     next[id] = {
       ...own,
       ...(count > 0 && { addedCount: count }),
       ...(holdsWork && { holdsWork }),
       ...(history.length > 0 && { history }),
-      ...(isAny && { hasAnyPlacement: true }),
     }
   }
   rejectDoubts(app, doubts)
@@ -252,8 +253,15 @@ function compared(
   if (own.hasExactKeys && before.hasExactKeys === false)
     return doubt('has state whose keys another codec has encoded')
   if (node.store.isCopy) return []
-  if (hasMissed(before)) return doubt('has missed records since a release removed it')
   const known = before.keys.split(', ')
+  const isRepartitioned = (topics: string[]) => topics.some((one) => isRepartitionTopic(app, one))
+  if (own.hasAnyPlacement && isRepartitioned(known) && !isRepartitioned(own.keys.split(', '))) {
+    throw conflict(
+      `a keyBy has placed the state of ${operator}, so the records of a topic with the ` +
+        "partitioner 'any' would miss it; keep the keyBy",
+    )
+  }
+  if (hasMissed(before)) return doubt('has missed records since a release removed it')
   if (own.keys.split(', ').every((topic) => known.includes(topic))) return []
   return doubt(`has state for the keys of ${before.keys}, but now receives those of ${own.keys}`)
 }

@@ -143,7 +143,7 @@ export function tableTests(brokers: () => string): void {
     await assert.rejects(next, /enough/)
   })
 
-  it('lets other work run while it reports many rows, and counts tombstones as memory', async () => {
+  it('lets other work run during a long watch, and counts tombstones as memory', async () => {
     await using f = await fixture(brokers())
     const rows = await compacted(f, 1)
     const write = (value: number | null) =>

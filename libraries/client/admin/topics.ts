@@ -1,5 +1,6 @@
 /** Creates, describes, grows and deletes topics. All functions throw KafkaError or ClientError. */
 
+import { commandOf } from '../../../base/shell-command.ts'
 import {
   INVALID_PARTITIONS,
   LEADER_NOT_AVAILABLE,
@@ -149,6 +150,8 @@ export async function deleteTopic(requests: AdminRequests, name: string): Promis
   return { name, oldId: topicId, newId: ZERO_UUID }
 }
 
+const COPY_FLAGS = ['--from-beginning', '--exit', '-o', 'json']
+
 /** Throws UserError if the rows of a topic or the state of a stream application pin its keys. */
 export async function checkCanGrow(requests: AdminRequests, topic: string): Promise<void> {
   await checkNoAppIsPinned(requests, topic)
@@ -159,7 +162,7 @@ export async function checkCanGrow(requests: AdminRequests, topic: string): Prom
   throw conflict(
     `${topic} is compacted, and a key that moves to another partition would keep its old row, ` +
       'even after a tombstone. Create a topic with more partitions, and copy the rows with: ' +
-      `npx odradek consume ${topic} --from-beginning --exit -o json | ` +
+      `${commandOf('npx odradek consume', [topic], COPY_FLAGS)} | ` +
       'npx odradek produce NEW_TOPIC --repartition',
   )
 }

@@ -34,18 +34,30 @@ const SECOND_ORDER = 'lists its JSON properties in another order than other keys
 
 /** Returns the checks of those input topics of a sub-topology whose keys reach state. */
 export function keyChecksOf(part: Part, deps: Omit<KeyCheckDeps, 'orders' | 'use'>) {
-  const meeting = meetingRepartitioned(part)
-  const inputs = new Set(part.nodes.flatMap((one) => one.inputs.map(({ node }) => node)))
   const orders = new Map<number, number>()
   const sources = Map.groupBy(statefulSourcesOf(part), ({ source }) => source!.topic.name)
   return Array.from(sources.values(), (nodes) => {
     const own = nodes.map(({ source }) => source!.partitioner).find(Boolean)
-    const use = {
-      meetsRepartitioned: nodes.some((node) => meeting.has(node)),
-      isOnlyLookedUp: !nodes.some((node) => inputs.has(node)),
-    }
-    return new KeyCheck(nodes, own ?? declaredIn(part), { ...deps, orders, use })
+    return new KeyCheck(nodes, own ?? declaredIn(part), {
+      ...deps,
+      orders,
+      use: useOf(part, nodes),
+    })
   })
+}
+
+/** Returns the advice for a source whose topic has a key in the wrong partition. */
+export function remedyOf(part: Part, source: Node): string {
+  return remedyFor(source, useOf(part, [source]), false)
+}
+
+function useOf(part: Part, sources: readonly Node[]): TopicUse {
+  const meeting = meetingRepartitioned(part)
+  const inputs = new Set(part.nodes.flatMap((one) => one.inputs.map(({ node }) => node)))
+  return {
+    meetsRepartitioned: sources.some((node) => meeting.has(node)),
+    isOnlyLookedUp: !sources.some((node) => inputs.has(node)),
+  }
 }
 
 /** How the program uses a topic, which decides what can repair its keys. */
@@ -191,7 +203,7 @@ export class KeyCheck {
   }
 }
 
-function wrongPartition(partitioner: PartitionerName): string {
+export function wrongPartition(partitioner: PartitionerName): string {
   return `is not in the partition where the partitioner '${partitioner}' and its codec put it`
 }
 
@@ -203,7 +215,10 @@ function remedyFor({ source, store }: Node, use: TopicUse, isSecondOrder: boolea
   const key = isSecondOrder ? '(_, { a, b }) => ({ a, b })' : '(_, key) => key'
   const keyBy = `keyBy('${topic.name}-by-key', ${key}, ${variable}.key)`
   let any = `t.stream(${variable}, { partitioner: 'any' })`
-  let repair = `Use t.stream(${variable}).${keyBy}, and rename the operators after it`
+  const then = isSecondOrder
+    ? 'rename the operators after it'
+    : 'pass the option accept that the start then asks for'
+  let repair = `Use t.stream(${variable}).${keyBy}, and ${then}`
   if (handler !== undefined) any = `t.each('${handler}', ${variable}, { partitioner: 'any' }, ...)`
   else if (store !== undefined) {
     any = `t.table('${store.name}', ${variable}, { partitioner: 'any' })`
