@@ -15,7 +15,7 @@ describe('base/crc32c', () => {
   })
 
   it('gives the same result in every implementation, for every range', () => {
-    assert.ok(isCrc32cNative, 'the prebuilt module loads here')
+    assert.ok(isCrc32cNative(), 'the prebuilt module loads here')
     const random = new SimRandom(SEED)
     const bytes = random.bytes(5000)
     for (let run = 0; run < 500; run++) {

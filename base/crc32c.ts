@@ -20,14 +20,18 @@ const RESTART_WORD = restartWord()
 
 type NativeCrc32c = (input: Uint8Array, initial: number) => number
 
-const native = loadNative()
+/** Loaded on first use, to keep it out of the start of a command. Null if it is unavailable. */
+let native: NativeCrc32c | null | undefined
 const tables = makeTables()
 const [table0, table1, table2, table3, table4, table5, table6, table7] = tables
 /** Created for the first long input. Null if WebAssembly is unavailable. */
 let folder: Folder | null | undefined
 
-/** True if the native module was loaded. */
-export const isCrc32cNative = native !== undefined
+/** Returns true if the native module can be loaded. */
+export function isCrc32cNative(): boolean {
+  if (native === undefined) native = loadNative()
+  return native !== null
+}
 
 /**
  * Returns the unsigned CRC-32C of buffer[start, end). To checksum data in pieces, pass the result
@@ -65,11 +69,11 @@ function restartWord(): number {
 }
 
 function sum(buffer: Uint8Array, start: number, end: number, previous: number): number {
-  if (end - start < NATIVE_FROM_BYTES || native === undefined) {
+  if (end - start < NATIVE_FROM_BYTES || !isCrc32cNative()) {
     return crc32cPortable(buffer, start, end, previous)
   }
   const isWhole = start === 0 && end === buffer.length
-  return native(isWhole ? buffer : buffer.subarray(start, end), previous)
+  return native!(isWhole ? buffer : buffer.subarray(start, end), previous)
 }
 
 /** The pure JavaScript implementation of `crc32c`. */
@@ -116,13 +120,13 @@ function makeTables(): Tables {
   return made as unknown as Tables
 }
 
-/** Returns undefined on a platform without a prebuilt module, which then uses JavaScript. */
-function loadNative(): NativeCrc32c | undefined {
+/** Returns null on a platform without a prebuilt module, which then uses JavaScript. */
+function loadNative(): NativeCrc32c | null {
   try {
     const loaded = ownRequire()('@node-rs/crc32') as { crc32c: NativeCrc32c }
     return loaded.crc32c
   } catch {
-    return undefined
+    return null
   }
 }
 
