@@ -9,10 +9,8 @@ import { operatorOf } from './doubts.ts'
 import type { Definition } from './graph/definition.ts'
 import { topicsOf } from './graph/graph.ts'
 import type { RunContext } from './run-context.ts'
-import type { Topology } from './topology.ts'
+import { HANDOVER_NOTE, type Topology } from './topology.ts'
 
-/** Tells the other processes of a release that the members of the group are their own. */
-export const HANDOVER_NOTE = 'handover'
 const POLL_MS = 500
 /** Allows for the coordinator to notice that the session of a crashed process has expired. */
 const EXPIRY_MS = 5000

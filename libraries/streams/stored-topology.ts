@@ -20,7 +20,6 @@ import {
   startAtOf,
 } from './graph/definition.ts'
 import { internalTopicsOf } from './graph/topics.ts'
-import { HANDOVER_NOTE } from './handover.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
 import type { Output, Position, TopicPartition } from './partition.ts'
 import { PLACEMENT_NOTE } from './placed-state.ts'
@@ -37,6 +36,7 @@ import {
   addedFollowersOf,
   checkLeftovers,
   compareTopology,
+  HANDOVER_NOTE,
   missedChanges,
   newNamesOf,
   type OperatorState,

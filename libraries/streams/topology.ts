@@ -44,6 +44,9 @@ export interface OperatorState {
 /** The operators that have state or follow a table, by name. */
 export type Topology = Readonly<Record<string, OperatorState>>
 
+/** Tells the other processes of a release that the members of the group are their own. */
+export const HANDOVER_NOTE = 'handover'
+
 export function topologyTopicOf(app: string): string {
   return changelogOf(app, '__topology')
 }
