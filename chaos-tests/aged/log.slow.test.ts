@@ -212,7 +212,7 @@ describe('an aged log', () => {
     }
   })
 
-  it('takes one trip to the thread pool for a lookup by time, once the index is cached', async () => {
+  it('takes one trip to the thread pool for a lookup by time in a cached index', async () => {
     const bench = await Bench.of({ ...SMALL, batches: 2000, valueBytes: 4000 })
     await bench.restart()
     const offsets = Array.from({ length: 18 }, (_, at) => 100 * at + 50)

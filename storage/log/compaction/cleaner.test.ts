@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { isDeepStrictEqual } from 'node:util'
 import type { Clock } from '../../../base/clock.ts'
 import { CorruptionError } from '../../../base/errors.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
@@ -470,7 +469,7 @@ describe('storage/log/compaction/cleaner', () => {
     const { cleaner, log, values } = largeLog()
     assert.equal((await cleaner.clean(log, NOW_MS)).droppedRecords, 22)
     const kept = decodeBatches(log.segments[0]!.bytes).map(({ value }) => String(value))
-    assert.ok(isDeepStrictEqual(kept, values), `seed ${SEED}`)
+    assert.ok(kept.join() === values.join(), `seed ${SEED}`)
   })
 
   it('installs nothing if any fsync of its output fails', async () => {

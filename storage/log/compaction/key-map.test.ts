@@ -8,7 +8,7 @@ const recordOf = (key: number, offset: number) =>
   [Buffer.from(`${offset % 10}key ${key}${offset}`), offset, 1, `key ${key}`.length] as const
 
 describe('storage/log/compaction/key-map', () => {
-  it('knows which records are superseded, within and around its bitmap, until it is 90% full', () => {
+  it('knows the superseded records in and around its bitmap, until it is 90% full', () => {
     const random = new SimRandom(SEED)
     const startOffset = 2 ** 40
     const map = new KeyMap(1024, startOffset, random)

@@ -20,7 +20,7 @@ const OFFSET_AT = SLOT_DOUBLES - 1
 /** The memory for one slot, with its byte of the bitmap. */
 export const KEY_MAP_PLACE_BYTES = SLOT_BYTES + 1
 const LOAD_MAX = 0.9
-/** Entries are inserted in groups, because nearly every one of them misses the processor's cache. */
+/** Entries are inserted in groups, because nearly every one misses the processor's cache. */
 const PENDING_MAX = 64
 
 export class KeyMap {

@@ -36,7 +36,7 @@ const SCAN_BYTES = 131_072
  */
 const PREFETCHED_INTERVALS = 4.5
 
-/** The segment's start or a verified batch, and the end of the bytes that are known to be cached. */
+/** The segment's start or a verified batch, and the end of the bytes that are cached. */
 type Start = Readonly<Record<'position' | 'cachedTo', number>>
 const SEGMENT_START: Start = { position: 0, cachedTo: 0 }
 
