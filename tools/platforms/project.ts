@@ -29,7 +29,7 @@ export class Project {
   toBash = (line: string): string => line
   readonly #terminals: Terminal[] = []
 
-  /** Writes the README's programs, and returns the path of the tarball. */
+  /** Writes the README's programs and a test, and returns the path of the tarball. */
   async create(): Promise<string> {
     requireCommands('script')
     this.port = await freeDevPort(3)
@@ -37,7 +37,10 @@ export class Project {
     this.env['SCHEMA_REGISTRY_URL'] = `http://127.0.0.1:${this.port + REGISTRY_PORT_OFFSET}`
     mkdirSync(this.folder, { recursive: true })
     this.write('package.json', '{ "name": "shop", "private": true }')
-    for (const { file, code } of printedExamples().filter(({ page }) => page === 'README.md')) {
+    const examples = printedExamples().filter(
+      ({ page, file }) => page === 'README.md' || file === 'failover.test.mts',
+    )
+    for (const { file, code } of examples) {
       this.write(file, code.replace(PRINTED_BROKER, `localhost:${this.port}`))
     }
     const name = await this.onHost('npm', ['pack', '--silent', '--ignore-scripts', ROOT])
