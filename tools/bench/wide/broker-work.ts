@@ -1,6 +1,6 @@
 /** Workloads that run unchanged against a node and against Apache Kafka. */
 import assert from 'node:assert/strict'
-import { readFileSync, statSync } from 'node:fs'
+import { existsSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { until } from '../../../base/testing/until.ts'
@@ -178,6 +178,11 @@ export function compaction(shape: LogShape, keys: number): Workload {
         const configs = { 'segment.bytes': String(segmentBytes), 'file.delete.delay.ms': '0' }
         await fillTopic(server, topic, batches, configs)
         flushPageCache()
+        // A node compacts only below the high watermark that it has saved, every five seconds.
+        const line = `\n${topic} 0 ${shape.records + shape.batchRecords}\n`
+        const checkpoint = join(server.dataDirectory, 'replication-offset-checkpoint')
+        const isSaved = () => existsSync(checkpoint) && readFileSync(checkpoint).includes(line)
+        if (server.peer === 'odradek') await until('the high watermark is saved', isSaved)
       },
       async run() {
         await admin.alterConfigs({ topic: topic! }, { 'cleanup.policy': 'compact' })
