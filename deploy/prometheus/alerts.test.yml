@@ -1,5 +1,6 @@
 # Each alert has one case in which it must fire and one in which it must not. Run with:
 #   promtool test rules alerts.test.yml
+# promtool evaluates every rule at every step, so a case ends soon after its alert would fire.
 rule_files: [recording.yml, alerts.yml]
 evaluation_interval: 10s
 tests:
@@ -7,27 +8,27 @@ tests:
     interval: 10s
     input_series:
       - series: 'up{job="odradek",instance="n1"}'
-        values: '1x120'
+        values: '1x12'
       - series: 'up{job="odradek",instance="n2"}'
-        values: '1x120'
+        values: '1x12'
       - series: 'up{job="odradek",instance="n3"}'
-        values: '1x60 0x60'
+        values: '1x3 0x8'
     promql_expr_test:
       - expr: count(ALERTS{alertname="NodeDown", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 120s
         exp_samples: [{labels: '{}', value: 1}]
   - name: NodeDown stays quiet
     interval: 10s
     input_series:
       - series: 'up{job="odradek",instance="n1"}'
-        values: '1x120'
+        values: '1x12'
       - series: 'up{job="odradek",instance="n2"}'
-        values: '1x120'
+        values: '1x12'
       - series: 'up{job="odradek",instance="n3"}'
-        values: '1x120'
+        values: '1x12'
     promql_expr_test:
       - expr: count(ALERTS{alertname="NodeDown", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 120s
         exp_samples: []
   - name: MetadataLogStalled fires
     interval: 10s
@@ -123,10 +124,10 @@ tests:
     interval: 10s
     input_series:
       - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="backup-failed"}'
-        values: '0x120'
+        values: '0x96'
     promql_expr_test:
       - expr: count(ALERTS{alertname="BackupFailed", alertstate="firing"}) > bool 0
-        eval_time: 1100s
+        eval_time: 960s
         exp_samples: [{labels: '{}', value: 1}]
   - name: BackupFailed stays quiet
     interval: 10s
@@ -135,16 +136,16 @@ tests:
         values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="BackupFailed", alertstate="firing"}) > bool 0
-        eval_time: 1100s
+        eval_time: 960s
         exp_samples: []
   - name: BackupOverdue fires
     interval: 10s
     input_series:
       - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="backup-overdue"}'
-        values: '0x120'
+        values: '0x96'
     promql_expr_test:
       - expr: count(ALERTS{alertname="BackupOverdue", alertstate="firing"}) > bool 0
-        eval_time: 1100s
+        eval_time: 960s
         exp_samples: [{labels: '{}', value: 1}]
   - name: BackupOverdue stays quiet
     interval: 10s
@@ -153,7 +154,7 @@ tests:
         values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="BackupOverdue", alertstate="firing"}) > bool 0
-        eval_time: 1100s
+        eval_time: 960s
         exp_samples: []
   - name: RestoreStalled fires
     interval: 10s
@@ -357,41 +358,41 @@ tests:
     interval: 10s
     input_series:
       - series: 'odradek_controller_active{job="odradek",instance="n1"}'
-        values: '1x60 0x60'
+        values: '1x3 0x6'
     promql_expr_test:
       - expr: count(ALERTS{alertname="NoController", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: [{labels: '{}', value: 1}]
   - name: NoController stays quiet
     interval: 10s
     input_series:
       - series: 'odradek_controller_active{job="odradek",instance="n1"}'
-        values: '1x120'
+        values: '1x10'
     promql_expr_test:
       - expr: count(ALERTS{alertname="NoController", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: []
   - name: NoController fires though another cluster has one
     interval: 10s
     input_series:
       - series: 'odradek_controller_active{job="odradek",instance="n1",cluster="a"}'
-        values: '1x120'
+        values: '1x10'
       - series: 'odradek_controller_active{job="odradek",instance="n2",cluster="b"}'
-        values: '1x60 0x60'
+        values: '1x3 0x6'
     promql_expr_test:
       - expr: count(ALERTS{alertname="NoController", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: [{labels: '{}', value: 1}]
   - name: ManyControllers stays quiet for one in each of two clusters
     interval: 10s
     input_series:
       - series: 'odradek_controller_active{job="odradek",instance="n1",cluster="a"}'
-        values: '1x120'
+        values: '1x10'
       - series: 'odradek_controller_active{job="odradek",instance="n2",cluster="b"}'
-        values: '1x120'
+        values: '1x10'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ManyControllers", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: []
   - name: The last samples of a node that stopped while Prometheus was down are ignored
     interval: 10s
@@ -425,74 +426,74 @@ tests:
     interval: 10s
     input_series:
       - series: 'odradek_controller_active{job="odradek",instance="n1"}'
-        values: '1x120'
+        values: '1x10'
       - series: 'odradek_controller_active{job="odradek",instance="n2"}'
-        values: '0x60 1x60'
+        values: '0x3 1x6'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ManyControllers", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: [{labels: '{}', value: 1}]
   - name: ManyControllers stays quiet
     interval: 10s
     input_series:
       - series: 'odradek_controller_active{job="odradek",instance="n1"}'
-        values: '1x120'
+        values: '1x10'
       - series: 'odradek_controller_active{job="odradek",instance="n2"}'
-        values: '0x120'
+        values: '0x10'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ManyControllers", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: []
   # Three of the five nodes are voters.
   - name: QuorumAtRisk fires
     interval: 10s
     input_series:
       - series: 'odradek_raft_state{job="odradek",instance="n1",state="leader"}'
-        values: '1x120'
+        values: '1x45'
       - series: 'odradek_raft_state{job="odradek",instance="n2",state="follower"}'
-        values: '1x120'
+        values: '1x45'
       - series: 'odradek_raft_state{job="odradek",instance="n3",state="follower"}'
-        values: '1x60 _x60'
+        values: '1x3 _x42'
       - series: 'odradek_raft_state{job="odradek",instance="n4",state="observer"}'
-        values: '1x120'
+        values: '1x45'
       - series: 'odradek_raft_state{job="odradek",instance="n5",state="observer"}'
-        values: '1x120'
+        values: '1x45'
       - series: 'odradek_raft_voters{job="odradek",instance="n1"}'
-        values: '3x120'
+        values: '3x45'
       - series: 'odradek_raft_voters{job="odradek",instance="n4"}'
-        values: '3x120'
+        values: '3x45'
     promql_expr_test:
       - expr: count(ALERTS{alertname="QuorumAtRisk", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 450s
         exp_samples: [{labels: '{}', value: 1}]
   # Only nodes that are not voters are down.
   - name: QuorumAtRisk stays quiet
     interval: 10s
     input_series:
       - series: 'odradek_raft_state{job="odradek",instance="n1",state="leader"}'
-        values: '1x120'
+        values: '1x45'
       - series: 'odradek_raft_state{job="odradek",instance="n2",state="follower"}'
-        values: '1x120'
+        values: '1x45'
       - series: 'odradek_raft_state{job="odradek",instance="n3",state="follower"}'
-        values: '1x120'
+        values: '1x45'
       - series: 'odradek_raft_state{job="odradek",instance="n4",state="observer"}'
-        values: '1x60 _x60'
+        values: '1x3 _x42'
       - series: 'odradek_raft_state{job="odradek",instance="n5",state="observer"}'
-        values: '1x60 _x60'
+        values: '1x3 _x42'
       - series: 'odradek_raft_voters{job="odradek",instance="n1"}'
-        values: '3x120'
+        values: '3x45'
     promql_expr_test:
       - expr: count(ALERTS{alertname="QuorumAtRisk", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 450s
         exp_samples: []
   - name: OfflinePartitions fires
     interval: 10s
     input_series:
       - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="offline-partitions"}'
-        values: '0x120'
+        values: '0x10'
     promql_expr_test:
       - expr: count(ALERTS{alertname="OfflinePartitions", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: [{labels: '{}', value: 1}]
   - name: OfflinePartitions names the topics in one alert
     interval: 10s
@@ -519,144 +520,144 @@ tests:
         values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="OfflinePartitions", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: []
   - name: MetadataStale fires
     interval: 10s
     input_series:
       - series: 'odradek_metadata_lag_entries{job="odradek",instance="n1"}'
-        values: '0x60 500x60'
+        values: '0x3 500x8'
     promql_expr_test:
       - expr: count(ALERTS{alertname="MetadataStale", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 120s
         exp_samples: [{labels: '{}', value: 1}]
   - name: MetadataStale stays quiet
     interval: 10s
     input_series:
       - series: 'odradek_metadata_lag_entries{job="odradek",instance="n1"}'
-        values: '50x120'
+        values: '50x12'
     promql_expr_test:
       - expr: count(ALERTS{alertname="MetadataStale", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 120s
         exp_samples: []
   - name: RaftPeerBehind fires
     interval: 10s
     input_series:
       - series: 'odradek_raft_peer_lag_entries{job="odradek",instance="n1",peer="2"}'
-        values: '0x60 5000x60'
+        values: '0x3 5000x8'
     promql_expr_test:
       - expr: count(ALERTS{alertname="RaftPeerBehind", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 120s
         exp_samples: [{labels: '{}', value: 1}]
   - name: RaftPeerBehind stays quiet
     interval: 10s
     input_series:
       - series: 'odradek_raft_peer_lag_entries{job="odradek",instance="n1",peer="2"}'
-        values: '900x120'
+        values: '900x12'
     promql_expr_test:
       - expr: count(ALERTS{alertname="RaftPeerBehind", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 120s
         exp_samples: []
   - name: UncleanElection fires
     interval: 1m
     input_series:
       - series: 'odradek_leader_elections_total{job="odradek",instance="n1",type="unclean"}'
-        values: '0x117 1x2'
+        values: '0x5 1x1'
     promql_expr_test:
       - expr: count(ALERTS{alertname="UncleanElection", alertstate="firing"}) > bool 0
-        eval_time: 119m
+        eval_time: 7m
         exp_samples: [{labels: '{}', value: 1}]
   - name: UncleanElection stays quiet
     interval: 1m
     input_series:
       - series: 'odradek_leader_elections_total{job="odradek",instance="n1",type="unclean"}'
-        values: '3x120'
+        values: '3x7'
       - series: 'odradek_leader_elections_total{job="odradek",instance="n1",type="failover"}'
-        values: '0+1x120'
+        values: '0+1x7'
     promql_expr_test:
       - expr: count(ALERTS{alertname="UncleanElection", alertstate="firing"}) > bool 0
-        eval_time: 119m
+        eval_time: 7m
         exp_samples: []
   - name: RaftLeaderChanges fires
     interval: 10s
     input_series:
       - series: 'odradek_raft_term{job="odradek",instance="n1"}'
-        values: '1x40 2x20 3x10 4x10 5x10 6x30'
+        values: '1x4 2x4 3x4 4x4 5x4 6x5'
     promql_expr_test:
       - expr: count(ALERTS{alertname="RaftLeaderChanges", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 300s
         exp_samples: [{labels: '{}', value: 1}]
   - name: RaftLeaderChanges stays quiet
     interval: 10s
     input_series:
       - series: 'odradek_raft_term{job="odradek",instance="n1"}'
-        values: '7x120'
+        values: '7x30'
     promql_expr_test:
       - expr: count(ALERTS{alertname="RaftLeaderChanges", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 300s
         exp_samples: []
   - name: UnderMinIsr fires
     interval: 10s
     input_series:
       - series: 'odradek_partitions_under_min_isr{job="odradek",instance="n1"}'
-        values: '0x60 1x60'
+        values: '0x3 1x6'
     promql_expr_test:
       - expr: count(ALERTS{alertname="UnderMinIsr", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: [{labels: '{}', value: 1}]
   - name: UnderMinIsr stays quiet
     interval: 10s
     input_series:
       - series: 'odradek_partitions_under_min_isr{job="odradek",instance="n1"}'
-        values: '0x120'
+        values: '0x10'
     promql_expr_test:
       - expr: count(ALERTS{alertname="UnderMinIsr", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: []
   - name: SinglePointOfFailure fires
     interval: 10s
     input_series:
       - series: 'odradek_health_warnings{job="odradek",instance="n1",kind="single-point-of-failure"}'
-        values: '1x120'
+        values: '1x66'
     promql_expr_test:
       - expr: count(ALERTS{alertname="SinglePointOfFailure", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 660s
         exp_samples: [{labels: '{}', value: 1}]
   - name: SinglePointOfFailure stays quiet
     interval: 10s
     input_series:
       - series: 'odradek_health_warnings{job="odradek",instance="n1",kind="uneven-placement"}'
-        values: '1x120'
+        values: '1x66'
     promql_expr_test:
       - expr: count(ALERTS{alertname="SinglePointOfFailure", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 660s
         exp_samples: []
   - name: RecordsMissing fires
     interval: 10s
     input_series:
       - series: 'odradek_health_warnings{job="odradek",instance="n1",kind="records-missing"}'
-        values: '1x120'
+        values: '1x12'
     promql_expr_test:
       - expr: count(ALERTS{alertname="RecordsMissing", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 120s
         exp_samples: [{labels: '{}', value: 1}]
   - name: RecordsMissing stays quiet
     interval: 10s
     input_series:
       - series: 'odradek_health_warnings{job="odradek",instance="n1",kind="uneven-placement"}'
-        values: '1x120'
+        values: '1x12'
     promql_expr_test:
       - expr: count(ALERTS{alertname="RecordsMissing", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 120s
         exp_samples: []
   - name: UnderReplicated fires
     interval: 10s
     input_series:
       - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="under-replicated-partitions"}'
-        values: '0x120'
+        values: '0x12'
     promql_expr_test:
       - expr: count(ALERTS{alertname="UnderReplicated", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 120s
         exp_samples: [{labels: '{}', value: 1}]
   - name: UnderReplicated stays quiet
     interval: 10s
@@ -665,16 +666,16 @@ tests:
         values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="UnderReplicated", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 120s
         exp_samples: []
   - name: IsrFlapping fires
     interval: 1m
     input_series:
       - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="isr-flapping",broker="2"}'
-        values: '0x120'
+        values: '0x10'
     promql_expr_test:
       - expr: count(ALERTS{alertname="IsrFlapping", alertstate="firing"}) > bool 0
-        eval_time: 115m
+        eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
   - name: IsrFlapping stays quiet
     interval: 1m
@@ -683,34 +684,34 @@ tests:
         values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="IsrFlapping", alertstate="firing"}) > bool 0
-        eval_time: 115m
+        eval_time: 10m
         exp_samples: []
   - name: ReplicaBehind fires
     interval: 10s
     input_series:
       - series: 'odradek_replica_lag_seconds{job="odradek",instance="n1",follower="2"}'
-        values: '0x60 60x60'
+        values: '0x3 60x8'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ReplicaBehind", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 120s
         exp_samples: [{labels: '{}', value: 1}]
   - name: ReplicaBehind stays quiet
     interval: 10s
     input_series:
       - series: 'odradek_replica_lag_seconds{job="odradek",instance="n1",follower="2"}'
-        values: '5x120'
+        values: '5x12'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ReplicaBehind", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 120s
         exp_samples: []
   - name: LeaderLacksRecords fires
     interval: 10s
     input_series:
       - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="leader-lacks-records"}'
-        values: '0x120'
+        values: '0x10'
     promql_expr_test:
       - expr: count(ALERTS{alertname="LeaderLacksRecords", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: [{labels: '{}', value: 1}]
   - name: LeaderLacksRecords stays quiet
     interval: 10s
@@ -719,52 +720,52 @@ tests:
         values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="LeaderLacksRecords", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: []
   - name: RecordsSetAside fires
     interval: 10s
     input_series:
       - series: 'odradek_replica_copies_aside_total{job="odradek",instance="n1"}'
-        values: '0x60 1x60'
+        values: '0x3 1x6'
     promql_expr_test:
       - expr: count(ALERTS{alertname="RecordsSetAside", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: [{labels: '{}', value: 1}]
   - name: RecordsSetAside stays quiet
     interval: 10s
     input_series:
       - series: 'odradek_replica_copies_aside_total{job="odradek",instance="n1"}'
-        values: '1x120'
+        values: '1x10'
     promql_expr_test:
       - expr: count(ALERTS{alertname="RecordsSetAside", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: []
   - name: ReplicaWithoutRoom fires
     interval: 10s
     input_series:
       - series: 'odradek_replicas_without_room{job="odradek",instance="n1"}'
-        values: '0x60 1x60'
+        values: '0x3 1x6'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ReplicaWithoutRoom", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: [{labels: '{}', value: 1}]
   - name: ReplicaWithoutRoom stays quiet
     interval: 10s
     input_series:
       - series: 'odradek_replicas_without_room{job="odradek",instance="n1"}'
-        values: '0x120'
+        values: '0x10'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ReplicaWithoutRoom", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: []
   - name: DiskLow fires
     interval: 10s
     input_series:
       - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="disk-filling",condition="low",resource="/d"}'
-        values: '0x120'
+        values: '0x36'
     promql_expr_test:
       - expr: count(ALERTS{alertname="DiskLow", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 360s
         exp_samples: [{labels: '{}', value: 1}]
   - name: DiskLow stays quiet
     interval: 10s
@@ -773,16 +774,16 @@ tests:
         values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="DiskLow", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 360s
         exp_samples: []
   - name: DiskFullIn4h fires
     interval: 1m
     input_series:
       - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="disk-filling",condition="forecast",resource="/d"}'
-        values: '0x120'
+        values: '0x7'
     promql_expr_test:
       - expr: count(ALERTS{alertname="DiskFullIn4h", alertstate="firing"}) > bool 0
-        eval_time: 115m
+        eval_time: 7m
         exp_samples: [{labels: '{}', value: 1}]
   - name: DiskFullIn4h stays quiet
     interval: 1m
@@ -791,70 +792,70 @@ tests:
         values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="DiskFullIn4h", alertstate="firing"}) > bool 0
-        eval_time: 115m
+        eval_time: 7m
         exp_samples: []
   - name: DirReadonly fires
     interval: 10s
     input_series:
       - series: 'odradek_disk_readonly{job="odradek",instance="n1",dir="/d"}'
-        values: '0x60 1x60'
+        values: '0x3 1x6'
     promql_expr_test:
       - expr: count(ALERTS{alertname="DirReadonly", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: [{labels: '{}', value: 1}]
   - name: DirReadonly stays quiet
     interval: 10s
     input_series:
       - series: 'odradek_disk_readonly{job="odradek",instance="n1",dir="/d"}'
-        values: '0x120'
+        values: '0x10'
     promql_expr_test:
       - expr: count(ALERTS{alertname="DirReadonly", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: []
   - name: LogCorruption fires
     interval: 10s
     input_series:
       - series: 'odradek_log_corruptions_total{job="odradek",instance="n1",action="refused"}'
-        values: '0x100 1x20'
+        values: '0x3 1x6'
     promql_expr_test:
       - expr: count(ALERTS{alertname="LogCorruption", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: [{labels: '{}', value: 1}]
   - name: LogCorruption stays quiet
     interval: 10s
     input_series:
       - series: 'odradek_log_corruptions_total{job="odradek",instance="n1",action="truncated"}'
-        values: '0x100 1x20'
+        values: '0x3 1x6'
     promql_expr_test:
       - expr: count(ALERTS{alertname="LogCorruption", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: []
   - name: LogFailed fires
     interval: 10s
     input_series:
       - series: 'odradek_log_failed{job="odradek",instance="n1"}'
-        values: '0x60 1x60'
+        values: '0x3 1x6'
     promql_expr_test:
       - expr: count(ALERTS{alertname="LogFailed", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: [{labels: '{}', value: 1}]
   - name: LogFailed stays quiet
     interval: 10s
     input_series:
       - series: 'odradek_log_failed{job="odradek",instance="n1"}'
-        values: '0x120'
+        values: '0x10'
     promql_expr_test:
       - expr: count(ALERTS{alertname="LogFailed", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 100s
         exp_samples: []
   - name: ClockOff fires
     interval: 10s
     input_series:
       - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="clock-off"}'
-        values: '0x120'
+        values: '0x36'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ClockOff", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 360s
         exp_samples: [{labels: '{}', value: 1}]
   - name: ClockOff stays quiet
     interval: 10s
@@ -863,16 +864,16 @@ tests:
         values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ClockOff", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 360s
         exp_samples: []
   - name: CertificateEnds fires
     interval: 10s
     input_series:
       - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="certificate-expiring"}'
-        values: '0x120'
+        values: '0x36'
     promql_expr_test:
       - expr: count(ALERTS{alertname="CertificateEnds", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 360s
         exp_samples: [{labels: '{}', value: 1}]
   - name: CertificateEnds stays quiet
     interval: 10s
@@ -881,122 +882,122 @@ tests:
         values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="CertificateEnds", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 360s
         exp_samples: []
   - name: ProduceSlow fires
     interval: 10s
     input_series:
       - series: 'odradek_request_duration_seconds_bucket{job="odradek",instance="n1",api="Produce",le="0.512"}'
-        values: '0+1x120'
+        values: '0+1x36'
       - series: 'odradek_request_duration_seconds_bucket{job="odradek",instance="n1",api="Produce",le="1.024"}'
-        values: '0+10x120'
+        values: '0+10x36'
       - series: 'odradek_request_duration_seconds_bucket{job="odradek",instance="n1",api="Produce",le="+Inf"}'
-        values: '0+10x120'
+        values: '0+10x36'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ProduceSlow", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 360s
         exp_samples: [{labels: '{}', value: 1}]
   - name: ProduceSlow stays quiet
     interval: 10s
     input_series:
       - series: 'odradek_request_duration_seconds_bucket{job="odradek",instance="n1",api="Produce",le="0.002"}'
-        values: '0+10x120'
+        values: '0+10x36'
       - series: 'odradek_request_duration_seconds_bucket{job="odradek",instance="n1",api="Produce",le="+Inf"}'
-        values: '0+10x120'
+        values: '0+10x36'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ProduceSlow", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 360s
         exp_samples: []
   - name: FetchSlow fires
     interval: 10s
     input_series:
       - series: 'odradek_request_duration_seconds_bucket{job="odradek",instance="n1",api="Fetch",le="1.024"}'
-        values: '0+1x120'
+        values: '0+1x36'
       - series: 'odradek_request_duration_seconds_bucket{job="odradek",instance="n1",api="Fetch",le="2.048"}'
-        values: '0+10x120'
+        values: '0+10x36'
       - series: 'odradek_request_duration_seconds_bucket{job="odradek",instance="n1",api="Fetch",le="+Inf"}'
-        values: '0+10x120'
+        values: '0+10x36'
     promql_expr_test:
       - expr: count(ALERTS{alertname="FetchSlow", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 360s
         exp_samples: [{labels: '{}', value: 1}]
   - name: FetchSlow stays quiet
     interval: 10s
     input_series:
       - series: 'odradek_request_duration_seconds_bucket{job="odradek",instance="n1",api="Fetch",le="0.512"}'
-        values: '0+10x120'
+        values: '0+10x36'
       - series: 'odradek_request_duration_seconds_bucket{job="odradek",instance="n1",api="Fetch",le="+Inf"}'
-        values: '0+10x120'
+        values: '0+10x36'
     promql_expr_test:
       - expr: count(ALERTS{alertname="FetchSlow", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 360s
         exp_samples: []
   - name: RequestErrors fires
     interval: 10s
     input_series:
       - series: 'odradek_requests_total{job="odradek",instance="n1",api="Fetch",result="ok"}'
-        values: '0+100x120'
+        values: '0+100x36'
       - series: 'odradek_requests_total{job="odradek",instance="n1",api="Fetch",result="error"}'
-        values: '0+10x120'
+        values: '0+10x36'
       - series: 'odradek_requests_rejected_total{job="odradek",instance="n1",api="Fetch"}'
-        values: '0+10x120'
+        values: '0+10x36'
     promql_expr_test:
       - expr: count(ALERTS{alertname="RequestErrors", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 360s
         exp_samples: [{labels: '{}', value: 1}]
   - name: RequestErrors stays quiet
     interval: 10s
     input_series:
       - series: 'odradek_requests_total{job="odradek",instance="n1",api="Fetch",result="ok"}'
-        values: '0+1000x120'
+        values: '0+1000x36'
       - series: 'odradek_requests_total{job="odradek",instance="n1",api="Fetch",result="error"}'
-        values: '0+1x120'
+        values: '0+1x36'
       - series: 'odradek_requests_rejected_total{job="odradek",instance="n1",api="Fetch"}'
-        values: '0+1x120'
+        values: '0+1x36'
     promql_expr_test:
       - expr: count(ALERTS{alertname="RequestErrors", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 360s
         exp_samples: []
   - name: EventLoopBlocked fires
     interval: 10s
     input_series:
       - series: 'nodejs_eventloop_lag_p99_seconds{job="odradek",instance="n1"}'
-        values: '0.01x60 0.5x60'
+        values: '0.01x3 0.5x14'
     promql_expr_test:
       - expr: count(ALERTS{alertname="EventLoopBlocked", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 180s
         exp_samples: [{labels: '{}', value: 1}]
   - name: EventLoopBlocked stays quiet
     interval: 10s
     input_series:
       - series: 'nodejs_eventloop_lag_p99_seconds{job="odradek",instance="n1"}'
-        values: '0.02x120'
+        values: '0.02x18'
     promql_expr_test:
       - expr: count(ALERTS{alertname="EventLoopBlocked", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 180s
         exp_samples: []
   # The node runs in a container with 1 GiB of memory.
   - name: HeapNearLimit fires
     interval: 10s
     input_series:
       - series: 'nodejs_heap_size_used_bytes{job="odradek",instance="n1"}'
-        values: '500000000x120'
+        values: '500000000x36'
       - series: 'odradek_heap_limit_bytes{job="odradek",instance="n1"}'
-        values: '540000000x120'
+        values: '540000000x36'
     promql_expr_test:
       - expr: count(ALERTS{alertname="HeapNearLimit", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 360s
         exp_samples: [{labels: '{}', value: 1}]
   - name: HeapNearLimit stays quiet
     interval: 10s
     input_series:
       - series: 'nodejs_heap_size_used_bytes{job="odradek",instance="n1"}'
-        values: '1600000000x120'
+        values: '1600000000x36'
       - series: 'odradek_heap_limit_bytes{job="odradek",instance="n1"}'
-        values: '4300000000x120'
+        values: '4300000000x36'
     promql_expr_test:
       - expr: count(ALERTS{alertname="HeapNearLimit", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 360s
         exp_samples: []
   - name: ClientStateNearLimit fires
     interval: 15s
@@ -1020,54 +1021,54 @@ tests:
     interval: 10s
     input_series:
       - series: 'process_open_fds{job="odradek",instance="n1"}'
-        values: '950x120'
+        values: '950x12'
       - series: 'process_max_fds{job="odradek",instance="n1"}'
-        values: '1000x120'
+        values: '1000x12'
     promql_expr_test:
       - expr: count(ALERTS{alertname="FdNearLimit", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 120s
         exp_samples: [{labels: '{}', value: 1}]
   - name: FdNearLimit stays quiet
     interval: 10s
     input_series:
       - series: 'process_open_fds{job="odradek",instance="n1"}'
-        values: '100x120'
+        values: '100x12'
       - series: 'process_max_fds{job="odradek",instance="n1"}'
-        values: '1000x120'
+        values: '1000x12'
     promql_expr_test:
       - expr: count(ALERTS{alertname="FdNearLimit", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 120s
         exp_samples: []
   - name: ConsumerLagGrowing fires
     interval: 1m
     input_series:
       - series: 'odradek_group_lag_records{job="odradek",instance="n1",group="g",topic="t",partition="0"}'
-        values: '20000+100x120'
+        values: '20000+100x13'
       - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="consumer-stale",group="g",topic="t"}'
-        values: '0x120'
+        values: '0x13'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ConsumerLagGrowing", alertstate="firing"}) > bool 0
-        eval_time: 115m
+        eval_time: 13m
         exp_samples: [{labels: '{}', value: 1}]
   - name: ConsumerLagGrowing stays quiet
     interval: 1m
     input_series:
       - series: 'odradek_group_lag_records{job="odradek",instance="n1",group="g",topic="t",partition="0"}'
-        values: '50000-100x120'
+        values: '50000-100x13'
       - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="consumer-stale",group="g",topic="t"}'
-        values: '0x120'
+        values: '0x13'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ConsumerLagGrowing", alertstate="firing"}) > bool 0
-        eval_time: 115m
+        eval_time: 13m
         exp_samples: []
   - name: ConsumerStale fires
     interval: 10s
     input_series:
       - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="consumer-stale",group="g",topic="t"}'
-        values: '0x120'
+        values: '0x36'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ConsumerStale", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 360s
         exp_samples: [{labels: '{}', value: 1}]
   - name: ConsumerStale stays quiet
     interval: 10s
@@ -1076,16 +1077,16 @@ tests:
         values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ConsumerStale", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 360s
         exp_samples: []
   - name: TransactionOpenForLong fires
     interval: 10s
     input_series:
       - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="transaction-open-for-long"}'
-        values: '0x120'
+        values: '0x15'
     promql_expr_test:
       - expr: count(ALERTS{alertname="TransactionOpenForLong", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 150s
         exp_samples: [{labels: '{}', value: 1}]
   - name: TransactionOpenForLong stays quiet
     interval: 10s
@@ -1094,16 +1095,16 @@ tests:
         values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="TransactionOpenForLong", alertstate="firing"}) > bool 0
-        eval_time: 1150s
+        eval_time: 150s
         exp_samples: []
   - name: GroupEmptyWithLag fires
     interval: 1m
     input_series:
       - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="consumer-stale",condition="stopped",group="g",topic="t"}'
-        values: '0x120'
+        values: '0x7'
     promql_expr_test:
       - expr: count(ALERTS{alertname="GroupEmptyWithLag", alertstate="firing"}) > bool 0
-        eval_time: 115m
+        eval_time: 7m
         exp_samples: [{labels: '{}', value: 1}]
   - name: GroupEmptyWithLag stays quiet
     interval: 1m
@@ -1112,7 +1113,7 @@ tests:
         values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="GroupEmptyWithLag", alertstate="firing"}) > bool 0
-        eval_time: 115m
+        eval_time: 7m
         exp_samples: []
   - name: GroupRebalanceStuck fires
     interval: 1m
@@ -1136,10 +1137,10 @@ tests:
     interval: 1m
     input_series:
       - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="dead-letters-blocked",group="g",topic="t"}'
-        values: '0x120'
+        values: '0x7'
     promql_expr_test:
       - expr: count(ALERTS{alertname="DeadLettersBlocked", alertstate="firing"}) > bool 0
-        eval_time: 20m
+        eval_time: 7m
         exp_samples: [{labels: '{}', value: 1}]
   - name: DeadLettersBlocked fires with one scrape a minute, between the evaluations
     interval: 20s
@@ -1157,34 +1158,34 @@ tests:
         values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="DeadLettersBlocked", alertstate="firing"}) > bool 0
-        eval_time: 20m
+        eval_time: 7m
         exp_samples: []
   - name: QueueFull fires
     interval: 1m
     input_series:
       - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="queue-full",topic="t"}'
-        values: '0+60x30'
+        values: '0+60x3'
     promql_expr_test:
       - expr: count(ALERTS{alertname="QueueFull", alertstate="firing"}) > bool 0
-        eval_time: 20m
+        eval_time: 3m
         exp_samples: [{labels: '{}', value: 1}]
   - name: QueueFull stays quiet
     interval: 1m
     input_series:
       - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="retention-hold-filling",topic="t"}'
-        values: '0+60x30'
+        values: '0+60x3'
     promql_expr_test:
       - expr: count(ALERTS{alertname="QueueFull", alertstate="firing"}) > bool 0
-        eval_time: 20m
+        eval_time: 3m
         exp_samples: []
   - name: QueueRetentionHoldFilling fires
     interval: 1m
     input_series:
       - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="retention-hold-filling",topic="t"}'
-        values: '0x120'
+        values: '0x7'
     promql_expr_test:
       - expr: count(ALERTS{alertname="QueueRetentionHoldFilling", alertstate="firing"}) > bool 0
-        eval_time: 20m
+        eval_time: 7m
         exp_samples: [{labels: '{}', value: 1}]
   - name: QueueRetentionHoldFilling stays quiet
     interval: 1m
@@ -1193,16 +1194,16 @@ tests:
         values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="QueueRetentionHoldFilling", alertstate="firing"}) > bool 0
-        eval_time: 20m
+        eval_time: 7m
         exp_samples: []
   - name: ShareStateWritesFailing fires
     interval: 1m
     input_series:
       - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="share-state-writes-failing"}'
-        values: '0x120'
+        values: '0x7'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ShareStateWritesFailing", alertstate="firing"}) > bool 0
-        eval_time: 20m
+        eval_time: 7m
         exp_samples: [{labels: '{}', value: 1}]
   - name: ShareStateWritesFailing stays quiet
     interval: 1m
@@ -1211,7 +1212,7 @@ tests:
         values: '0x3 stale'
     promql_expr_test:
       - expr: count(ALERTS{alertname="ShareStateWritesFailing", alertstate="firing"}) > bool 0
-        eval_time: 20m
+        eval_time: 7m
         exp_samples: []
   - name: NoTraffic fires
     interval: 10s
