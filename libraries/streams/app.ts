@@ -106,7 +106,7 @@ export type { CalendarUnit } from './time/calendar.ts'
 export interface Builder {
   /**
    * Calls a function for each record of a topic. Records with the same key are processed in order,
-   * one at a time. `name` identifies the state store and must not change between releases. Returns
+   * one at a time. `name` identifies the state store and must not change between versions. Returns
    * the stream of the values that the function emits.
    */
   each<K, V, S = never, O = never>(

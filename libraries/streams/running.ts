@@ -23,12 +23,12 @@ export interface StartOptions extends LibraryOptions {
   readonly state?: string | undefined
   /**
    * Reads the input only up to the time that the application has already reached, and closes once
-   * the repartition topics are empty. A release can then remove them.
+   * the repartition topics are empty. A new version can then remove them.
    */
   readonly drain?: boolean | undefined
   /**
    * The names of operators that continue with their state as it is, although it may not fit this
-   * release. For example, an operator that is added to a stream then begins with the next record.
+   * version. For example, an operator that is added to a stream then begins with the next record.
    */
   readonly accept?: readonly string[] | undefined
 }

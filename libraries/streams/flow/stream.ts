@@ -208,7 +208,7 @@ export interface Stream<K, V> {
     add: (sum: V, value: V, key: K) => V,
     ...codec: NeedsCodec<V>
   ): Table<K, V>
-  /** Aggregates by key. `name` identifies the state store and must not change between releases. */
+  /** Aggregates by key. `name` identifies the state store and must not change between versions. */
   aggregate<A>(
     this: Keyed<K, Stream<K, V>>,
     name: string,
