@@ -3,26 +3,21 @@
 import { UserError } from '../../base/errors.ts'
 import { commandOf } from '../../base/shell-command.ts'
 import {
-  CLUSTER_AUTHORIZATION_FAILED,
-  INVALID_CONFIG,
-  POLICY_VIOLATION,
-  TOPIC_AUTHORIZATION_FAILED,
-} from '../../base/wire/errors.ts'
-import {
   type Configs,
   type ConfigValue,
   createTopic,
+  DENIED,
+  INVALID,
   readConfigs,
   topicExists,
+  UNLIMITED,
   writeConfigs,
 } from '../client/admin/setup.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { hasCode } from '../client/errors.ts'
 import type { OwnTopic } from './graph/topics.ts'
 
-/** Only the application knows which records it still needs, however old they are. */
-const UNLIMITED: Configs = { 'retention.ms': '-1', 'retention.bytes': '-1' }
-/** A record's timestamp is its event time. */
+/** A timestamp is an event time, and only the application knows which records it still needs. */
 const REQUIRED: Configs = { 'message.timestamp.type': 'CreateTime', ...UNLIMITED }
 
 const LONG_MAX = '9223372036854775807'
@@ -34,9 +29,6 @@ const PREFERRED: Configs = {
   // Local state that is up to a day old relies on the changelog's tombstones.
   'delete.retention.ms': '86400000',
 }
-
-const DENIED = [TOPIC_AUTHORIZATION_FAILED, CLUSTER_AUTHORIZATION_FAILED]
-const INVALID = [INVALID_CONFIG, POLICY_VIOLATION]
 
 /**
  * Creates the topic if it does not exist, and otherwise checks its settings. An existing topic

@@ -1,6 +1,6 @@
 /** Validates an application's topics and creates its internal topics. */
 
-import { topicExists } from '../client/admin/setup.ts'
+import { createDeadLetterTopic, topicExists } from '../client/admin/setup.ts'
 import { ANY_ADVICE, conflict, KEY_BY_ADVICE } from '../client/admin/stream-apps.ts'
 import { CHECKPOINTS_SUFFIX } from '../client/admin/stream-topics.ts'
 import { hasHiddenSettings } from '../client/admin/topic-setting.ts'
@@ -90,6 +90,7 @@ function mismatchOf(app: Definition, topic: string, count: number, wanted: numbe
 }
 
 async function prepareDead(cluster: Cluster, dead: string, reader: string): Promise<void> {
+  await createDeadLetterTopic(cluster, dead)
   try {
     await partitionsOfMade(cluster, dead, { allowAutoTopicCreation: true })
   } catch (error) {

@@ -1,5 +1,11 @@
 /** Shorthands with which the libraries set up their topics and groups on a remote cluster. */
-import { UNKNOWN_TOPIC_OR_PARTITION } from '../../../base/wire/errors.ts'
+import {
+  CLUSTER_AUTHORIZATION_FAILED,
+  INVALID_CONFIG,
+  POLICY_VIOLATION,
+  TOPIC_AUTHORIZATION_FAILED,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../../base/wire/errors.ts'
 import type { Cluster } from '../cluster.ts'
 import { hasCode } from '../errors.ts'
 import * as configs from './configs.ts'
@@ -9,6 +15,10 @@ import type { ConfigResource, ConfigValue } from './types.ts'
 
 export type { ConfigValue }
 export type Configs = Readonly<Record<string, string>>
+
+export const UNLIMITED: Configs = { 'retention.ms': '-1', 'retention.bytes': '-1' }
+export const DENIED = [TOPIC_AUTHORIZATION_FAILED, CLUSTER_AUTHORIZATION_FAILED]
+export const INVALID = [INVALID_CONFIG, POLICY_VIOLATION]
 
 export function topicExists(cluster: Cluster, name: string): Promise<boolean> {
   return topics.topicExists(remoteRequests(cluster), name)
@@ -27,6 +37,19 @@ export async function createTopic(
   const topic = { name, partitions, configs: settings }
   const created = await topics.createTopics(remoteRequests(cluster), [topic], { ifNotExists: true })
   return created.length > 0
+}
+
+/**
+ * Creates a missing dead-letter topic that keeps its records until somebody has dealt with them.
+ * Does nothing if an ACL or a policy forbids that, so the caller must check that the topic exists.
+ */
+export async function createDeadLetterTopic(cluster: Cluster, name: string): Promise<void> {
+  try {
+    if (await topicExists(cluster, name)) return
+    await createTopic(cluster, name, -1, { 'cleanup.policy': 'delete', ...UNLIMITED })
+  } catch (error) {
+    if (!hasCode(error, [...DENIED, ...INVALID])) throw error
+  }
 }
 
 /** Returns all the settings of a topic or group. */

@@ -2,6 +2,7 @@
 import { messageOf, UserError } from '../../../base/errors.ts'
 import type { Random } from '../../../base/random.ts'
 import { TOPIC_AUTHORIZATION_FAILED } from '../../../base/wire/errors.ts'
+import { createDeadLetterTopic } from '../admin/setup.ts'
 import type { TopicName } from '../admin/types.ts'
 import type { Cluster } from '../cluster.ts'
 import { sendDeadLetter } from '../dead-letters.ts'
@@ -123,9 +124,10 @@ export async function startConsumer(
 /** Fails at the start, rather than at the first bad record, if the topic cannot be created. */
 async function expectWritable(cluster: Cluster, topic: string): Promise<void> {
   const deadlineMs = cluster.clock.monotonicMs() + cluster.options.timeoutMs
-  await persist(cluster, deadlineMs, () =>
-    cluster.topic(topic, { allowAutoTopicCreation: true }),
-  ).catch((cause) => {
+  try {
+    await createDeadLetterTopic(cluster, topic)
+    await persist(cluster, deadlineMs, () => cluster.topic(topic, { allowAutoTopicCreation: true }))
+  } catch (cause) {
     throw new UserError(`cannot use the dead-letter topic ${topic} (${messageOf(cause)})`, 1, {
       code: hasCode(cause, [TOPIC_AUTHORIZATION_FAILED])
         ? 'unauthorized'
@@ -134,7 +136,7 @@ async function expectWritable(cluster: Cluster, topic: string): Promise<void> {
           : 'missing',
       cause,
     })
-  })
+  }
 }
 
 function handlerOf(plan: ConsumePlan, subscription: Subscription): DispatcherOptions['handle'] {

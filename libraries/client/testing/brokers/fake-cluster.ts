@@ -4,7 +4,10 @@
  */
 import { SimWorld } from '../../../../base/sim/world.ts'
 import { Turn } from '../../../../base/turn.ts'
+import { POLICY_VIOLATION } from '../../../../base/wire/errors.ts'
+import { createTopics } from '../../../../kafka/api/19-create-topics.ts'
 import { fakeBroker } from '../../../../kafka/api/testing/fake-broker.ts'
+import { FakeController } from '../../../../kafka/api/testing/fake-controller.ts'
 import type { DataPort, NodeEndpoint, TopicPort } from '../../../../kafka/broker.ts'
 import type { TopicDescription } from '../../../../kafka/control.ts'
 import { KafkaServer } from '../../../../kafka/server/listener.ts'
@@ -142,6 +145,11 @@ export class FakeCluster {
           return new Map()
         },
       },
+      controller: new FakeController().on(createTopics, async ({ topics }) => ({
+        topics: topics.map(({ name }) => {
+          return { name, errorCode: POLICY_VIOLATION, errorMessage: null, configs: [] }
+        }),
+      })),
       producers: {
         initProducerId: async () => {
           return { errorCode: 0, producerId: this.#nextProducerId++, producerEpoch: 0 }
