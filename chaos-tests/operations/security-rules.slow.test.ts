@@ -174,6 +174,8 @@ async function checkStrangers(plan: Plan, ports: Layout): Promise<boolean> {
       ),
     )
     const isOpen = results.includes(true)
+    if (settings['ssl.client.auth'] && !settings['super.users']?.includes('ANONYMOUS'))
+      assert.ok(!results[clients.findIndex(({ protocol }) => protocol === 'SSL')], 'no certificate')
     if (place === LOCAL) isOpenLocally = isOpen
     const served = await servedTo(place, ports)
     const isPeerOpen = await acceptsPlainPeer(place, ports.controller)

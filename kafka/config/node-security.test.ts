@@ -27,6 +27,12 @@ const SECURING = {
 }
 const CONTROLLER = { ...OPEN, listeners: 'CONTROLLER://:9093', 'process.roles': 'controller' }
 const SWITCHES = { ...ACLS, 'http.login': 'true', 'http.tls': 'node', 'super.users': 'User:admin' }
+const OPTIONAL_CERTIFICATES = {
+  ...SECURE,
+  listeners: 'SSL://:9092,CONTROLLER://:9093',
+  [MAP]: 'SSL:SSL,CONTROLLER:SSL',
+  'ssl.client.auth': 'requested',
+}
 const IMAGE = { 'http.address': ':9644', 'http.insecure': 'true' }
 
 const settingsOf = (lines: Lines) => loadSettings({ flags: { 'node.id': '1', ...lines } })
@@ -59,6 +65,9 @@ describe('kafka/config/node-security', () => {
       CONTROLLER,
       SECURE,
       SECURING,
+      { ...OPTIONAL_CERTIFICATES, ...ACLS },
+      { ...OPTIONAL_CERTIFICATES, ...ACLS, 'super.users': 'User:admin;User:ANONYMOUS' },
+      { ...SECURE, 'listener.name.sasl_ssl.ssl.client.auth': 'requested' },
       { ...SECURE, 'http.address': ':9644', 'schema.registry.address': ':8081' },
       { ...CERTIFIED, ...SWITCHES },
       { ...CERTIFIED, ...SWITCHES, ...IMAGE },
@@ -74,6 +83,7 @@ describe('kafka/config/node-security', () => {
     const cases: readonly [Lines, string][] = [
       [{ 'advertised.listeners': 'PLAINTEXT://kafka:9092' }, 'listeners=PLAINTEXT://:9092'],
       [CERTIFIED, 'super.users=User:NAME'],
+      [OPTIONAL_CERTIFICATES, 'ssl.client.auth=required'],
       [{ ...CERTIFIED, ...CONTROLLER }, 'super.users=User:NAME'],
       [{ ...CERTIFIED, 'super.users': 'User:ANONYMOUS' }, 'super.users=User:NAME'],
       [{ ...SECURE, 'sasl.first.users': userOf('m', ',scrape=true') }, 'super.users=User:NAME'],

@@ -74,6 +74,7 @@ function derive(settings: Settings): NodeSecurity {
   }
   const violations = [
     ...listenerViolations(settings),
+    ...optionalCertificateViolations(settings, clients),
     ...administratorViolations(settings, clients, authorization),
     ...peerViolations(settings, clients, derived),
     ...httpViolations(settings, derived),
@@ -189,6 +190,20 @@ function listenerViolations(settings: Settings): string[] {
       'accepts only local clients. To accept everyone who can reach it, add ' +
       'listeners=PLAINTEXT://:9092',
   ]
+}
+
+/** Such a listener looks secured, but a client would gain by withholding its certificate. */
+function optionalCertificateViolations(settings: Settings, { anonymous }: Clients): string[] {
+  if (hasAuthorizer(settings)) return []
+  return anonymous
+    .filter(({ name }) => settings.securityOf(name).certificates === 'requested')
+    .map(
+      ({ name }) =>
+        `With ssl.client.auth=requested, a client of listener ${name} that has no certificate ` +
+        'would have every permission. Set ssl.client.auth=required, or apply ACLs to such ' +
+        `clients with authorizer.class.name=${AUTHORIZER}. To leave them unrestricted, also ` +
+        `list ${ANONYMOUS} and your administrators in super.users`,
+    )
 }
 
 function administratorViolations(
