@@ -151,7 +151,7 @@ async function deleted({
   await stop()
   await send(...Array(990).fill('unread'))
   assert.match(
-    await site.odradek(`topic alter ${group} --config retention.ms=7`),
+    await site.odradek(`topic alter ${group} --config retention.ms=7 --yes`),
     /1,?000 records would be deleted/,
   )
   await monitoring.notifies('UnreadRecordsDeleted', { group })

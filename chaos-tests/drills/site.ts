@@ -159,7 +159,8 @@ export class Site {
       const words = printed.replace(/\b[A-Z]{2,}\b/g, (name) => values[name] ?? assert.fail(name))
       const codes = /^(doctor|cluster (health|verify))/.test(words) ? [0, 7] : [0]
       const on = words === 'node drain' ? options.on : undefined
-      output += await this.odradek(words, { codes, on })
+      const confirmation = words.startsWith('topic alter') ? ' --yes' : ''
+      output += await this.odradek(words + confirmation, { codes, on })
     }
     return output
   }

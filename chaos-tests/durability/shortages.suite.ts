@@ -137,7 +137,7 @@ describe('durability/shortages', () => {
     await untilReserved(...mounts)
     await fill('expiring')
     await restartOnFullDisks()
-    await cli('topic', 'alter', 'expiring', '--config', 'retention.bytes=1')
+    await cli('topic', 'alter', 'expiring', '--config', 'retention.bytes=1', '--yes')
     await assertRecovered()
   })
 

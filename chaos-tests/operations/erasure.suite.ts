@@ -171,7 +171,7 @@ describe('chaos-tests/operations: erasing a person', function () {
       if (name.endsWith('-changelog')) await run(`odradek topic alter ${name} -c ${KEEP_KEYS}`)
     }
     await run(ERASE!)
-    await run(DEADLINES!.replaceAll(/=(\d)d\b/g, '=$1s'))
+    await run(DEADLINES!.replaceAll(/=(\d)d\b/g, '=$1s').replaceAll('\n', ' --yes\n'))
     const isOnNode = (path: string) => path.startsWith('node-')
     await untilFiles((files) => assert.deepEqual(files.filter(isOnNode), []))
   })

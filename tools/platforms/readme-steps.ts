@@ -155,7 +155,7 @@ export class ReadmeSteps {
       await this.#odradek('topic create events --partitions 1')
       await this.#odradek('produce events first')
       assert.equal(firstSegments().length, 3)
-      await this.#odradek('topic alter events --config retention.ms=1')
+      await this.#odradek('topic alter events --config retention.ms=1 --yes')
       await until('the segments are gone', () => firstSegments().length === 0)
       assert.doesNotMatch(await this.#values('events'), /first/)
     })

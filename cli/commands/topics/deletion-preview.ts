@@ -3,7 +3,7 @@
 import { deletionText, RETENTION_SETTING } from '../../../http/cluster/topic-settings.ts'
 import { topicSetting } from '../../../kafka/config/topic-log-config.ts'
 import { readInheritance } from '../../../libraries/client/admin/configs.ts'
-import { lookUpOffsets } from '../../../libraries/client/admin/offset-lookup.ts'
+import { lookUpOffsets, lookUpRanges } from '../../../libraries/client/admin/offset-lookup.ts'
 import { diskUsage } from '../../../libraries/client/admin/rebalance.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
@@ -48,17 +48,27 @@ async function measure(cluster: Cluster, topic: string, changes: Changes) {
     return unitMs === undefined ? inherited.value : String(unitMs * Number(inherited.value))
   }
   const policy = after('cleanup.policy')
-  const limit = (name: string) => (policy.includes('delete') ? Number(after(name)) : -1)
+  const oldPolicy = before('cleanup.policy')?.value ?? ''
+  /** Returns -1 unless the limit becomes stricter, because the change then deletes nothing more. */
+  const limit = (name: string): number => {
+    const old = oldPolicy.includes('delete') ? Number(before(name)?.value) : -1
+    const wanted = policy.includes('delete') ? Number(after(name)) : -1
+    return old >= 0 && wanted >= old ? -1 : wanted
+  }
   const [expiredOffsets, excessBytes] = await Promise.all([
     orNull(olderThan(cluster, topic, limit('retention.ms'))),
     orNull(largerThan(cluster, topic, limit('retention.bytes'))),
   ])
-  const wasCompacted = before('cleanup.policy')?.value?.includes('compact')
-  return {
-    expiredOffsets,
-    excessBytes,
-    startsCompaction: policy.includes('compact') && !wasCompacted,
-  }
+  const startsCompaction =
+    policy.includes('compact') &&
+    !oldPolicy.includes('compact') &&
+    (await orNull(isEmpty(cluster, topic))) !== true
+  return { expiredOffsets, excessBytes, startsCompaction }
+}
+
+async function isEmpty(cluster: Cluster, topic: string): Promise<boolean> {
+  const ranges = await lookUpRanges(remoteRequests(cluster), topic)
+  return ranges.every(({ earliest, latest }) => earliest === latest)
 }
 
 async function olderThan(cluster: Cluster, topic: string, ageMs: number): Promise<number> {

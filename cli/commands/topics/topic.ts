@@ -1,10 +1,10 @@
 /** odradek topic list|create|describe|alter|delete */
 
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import { alterConfigs, readConfigs } from '../../../libraries/client/admin/configs.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
-import { checkCanGrow, createTopics, growTopic } from '../../../libraries/client/admin/topics.ts'
+import { createTopics, growTopic } from '../../../libraries/client/admin/topics.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { ClientError, check, KafkaError } from '../../../libraries/client/errors.ts'
 import {
@@ -187,8 +187,8 @@ function addAlter(topic: Command): void {
     .option('-p, --partitions <n>', 'Increase the number of partitions to this total')
     .option('-c, --config <key=value...>', 'Topic settings to add or change')
     .option('-d, --delete-config <key...>', 'Topic settings to reset to their defaults')
-    .option('--ask', 'Ask before a change that deletes records, instead of only warning')
-    .option('--yes', 'Do not ask, even with --ask')
+    .option('--yes', 'Do not ask for confirmation if the change deletes records')
+    .addOption(new Option('--ask', 'Ask for confirmation, which is the default').hideHelp())
     .action(
       (
         name: string,
@@ -196,7 +196,6 @@ function addAlter(topic: Command): void {
           partitions?: string
           config?: string[]
           deleteConfig?: string[]
-          ask?: boolean
           yes?: boolean
         },
       ) => {
@@ -206,42 +205,40 @@ function addAlter(topic: Command): void {
         return withCluster(options, async (cluster) => {
           const requests = remoteRequests(cluster)
           const resets = (options.deleteConfig ?? []).map((key) => [key, null] as const)
-          const changes = [...(options.config ?? []).map(splitSetting), ...resets]
-          // A rejected partition count must leave the settings unchanged.
-          if (changes.length > 0 && options.partitions !== undefined)
-            await checkCanGrow(requests, name)
-          if (changes.length > 0)
-            await alter(
-              cluster,
-              name,
-              Object.fromEntries(changes),
-              options.ask === true && !options.yes,
-            )
-          if (options.partitions !== undefined) {
-            await growTopic(requests, name, int32(options.partitions, '--partitions'))
+          const changes = Object.fromEntries<string | null>([
+            ...(options.config ?? []).map(splitSetting),
+            ...resets,
+          ])
+          const count =
+            options.partitions === undefined ? undefined : int32(options.partitions, '--partitions')
+          const hasChanges = Object.keys(changes).length > 0
+          // Both parts are validated first, so that a rejection leaves the topic unchanged.
+          if (hasChanges && count !== undefined) {
+            await alterConfigs(requests, { topic: name }, changes, true)
+            await growTopic(requests, name, count, true, changes)
           }
+          await confirmDeletion(cluster, name, changes, options.yes === true)
+          if (count !== undefined) await growTopic(requests, name, count)
+          if (hasChanges) await alterConfigs(requests, { topic: name }, changes)
           printStatus(`altered topic ${name}`)
         })
       },
     )
 }
 
-async function alter(
+async function confirmDeletion(
   cluster: Cluster,
   topic: string,
   changes: Record<string, string | null>,
-  asks: boolean,
+  isConfirmed: boolean,
 ): Promise<void> {
-  const requests = remoteRequests(cluster)
   const { deletionBy } = await import('./deletion-preview.ts')
   const deletion = await deletionBy(cluster, topic, changes)
-  if (deletion !== undefined) {
-    // A change that the cluster rejects deletes nothing.
-    await alterConfigs(requests, { topic }, changes, true)
-    printStatus(`warning: ${deletion}`)
-    if (asks) await ask(`alter ${topic}?`, false)
-  }
-  await alterConfigs(requests, { topic }, changes)
+  if (deletion === undefined) return
+  // A change that the cluster rejects deletes nothing.
+  await alterConfigs(remoteRequests(cluster), { topic }, changes, true)
+  printStatus(deletion)
+  await ask(`let ${topic} delete these records?`, isConfirmed)
 }
 
 function addDelete(topic: Command): void {

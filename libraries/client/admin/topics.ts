@@ -150,18 +150,26 @@ export async function deleteTopic(requests: AdminRequests, name: string): Promis
   return { name, oldId: topicId, newId: ZERO_UUID }
 }
 
+/** The settings that a topic is about to get. A null value resets its setting. */
+type PlannedConfigs = Readonly<Record<string, string | null>>
+
 const COPY_FLAGS = ['--from-beginning', '--exit', '-o', 'json']
 
 /** Throws UserError if the rows of a topic or the state of a stream application pin its keys. */
-export async function checkCanGrow(requests: AdminRequests, topic: string): Promise<void> {
+async function checkCanGrow(
+  requests: AdminRequests,
+  topic: string,
+  planned: PlannedConfigs,
+): Promise<void> {
   await checkNoAppIsPinned(requests, topic)
   const configs = await readConfigs(requests, { topic }).catch(unlessDenied)
-  if (!configs?.get('cleanup.policy')?.value?.includes('compact')) return
+  const policy = planned['cleanup.policy'] ?? configs?.get('cleanup.policy')?.value
+  if (!policy?.includes('compact')) return
   if ((await lookUpRanges(requests, topic)).every(({ earliest, latest }) => earliest === latest))
     return
   throw conflict(
-    `${topic} is compacted, and a key that moves to another partition would keep its old row, ` +
-      'even after a tombstone. Create a topic with more partitions, and copy the rows with: ' +
+    `In the compacted topic ${topic}, a key that moves to another partition would keep its old ` +
+      'row, even after a tombstone. Create a topic with more partitions, and copy the rows with: ' +
       `${commandOf('npx odradek consume', [topic], COPY_FLAGS)} | ` +
       'npx odradek produce NEW_TOPIC --repartition',
   )
@@ -173,11 +181,12 @@ export async function growTopic(
   name: string,
   count: number,
   validateOnly = false,
+  planned: PlannedConfigs = {},
 ): Promise<void> {
   const topics = [{ name, count, assignments: null }]
   const body = { topics, timeoutMs: requests.timeoutMs, validateOnly }
   const wasGrown = ((await topicBefore(requests, name))?.partitions.length ?? 0) >= count
-  if (!wasGrown) await checkCanGrow(requests, name)
+  if (!wasGrown) await checkCanGrow(requests, name, planned)
   return askOnce(
     requests,
     { to: 'controller', api: createPartitions, body },
