@@ -86,12 +86,23 @@ export async function prepareRestore(
         `schemas in this cluster; to restore them, add --topic ${SCHEMA_REGISTRY_TOPIC}`,
     )
   }
+  const expiringTopics: string[] = []
   const planned = topics.map((topic): RestoredTopic => {
     const { name, sourceTopic, partitions } = topic
     const source = sourceTopic === undefined ? {} : { sourceName: sourceTopic }
     const state = stateOf(image, name)
     const replicationFactor = restoredReplicas(view, topic.replicationFactor)
-    if (state === 'pending') warnings.push(...checkTopic(deps, backup, topic, replicationFactor))
+    if (state === 'pending') {
+      checkTopic(deps, backup, topic)
+      if (replicationFactor < topic.replicationFactor) {
+        warnings.push(
+          `Topic ${name} had ${topic.replicationFactor} replicas, and gets ${replicationFactor}`,
+        )
+      }
+      const excess = excessOf(deps, topic, configs)
+      warnings.push(...excess)
+      if (excess.length > 0) expiringTopics.push(name)
+    }
     const sizes = { sizeBytes: sizeOf(topic), groupCount: countGroups([topic]) }
     return { name, ...source, partitions: partitions.length, replicationFactor, ...sizes, state }
   })
@@ -109,6 +120,7 @@ export async function prepareRestore(
     backup: describeBackup(backup, tier.isOwn(backup)),
     ...(Object.keys(configs).length > 0 && { configs }),
     topics: planned,
+    ...(expiringTopics.length > 0 && { expiringTopics }),
     warnings,
     settingCount: count('ConfigRecord'),
     aclCount: count('AccessControlEntryRecord'),
@@ -167,34 +179,32 @@ function checkAbsent(
   )
 }
 
-/** Returns warnings. Throws Unavailable if the topic cannot be created. */
-function checkTopic(deps: BackupDeps, backup: Summary, topic: SavedTopic, replicas: number) {
-  const { member, clock } = deps
-  const { name, partitions, configs } = topic
-  const view = member.view()
-  const single = { ...topic, partitions: partitions.slice(0, 1) }
-  const rejection = decideRestoreTopic(view, deps, nameOf(backup), single).result
-  if (rejection !== undefined) throw conflict(`Cannot create topic ${name}: ${rejection.message}`)
-  const warnings: string[] = []
-  if (replicas < topic.replicationFactor) {
-    warnings.push(`Topic ${name} had ${topic.replicationFactor} replicas, and gets ${replicas}`)
-  }
-  const { log } = topicLogConfig(new Map(Object.entries(configs)), view.settings)
+/** Throws Unavailable if the topic cannot be created. */
+function checkTopic(deps: BackupDeps, backup: Summary, topic: SavedTopic): void {
+  const single = { ...topic, partitions: topic.partitions.slice(0, 1) }
+  const rejection = decideRestoreTopic(deps.member.view(), deps, nameOf(backup), single).result
+  if (rejection === undefined) return
+  throw conflict(`Cannot create topic ${topic.name}: ${rejection.message}`)
+}
+
+/** Describes the retention limits that the records exceed. `changes` are part of `configs`. */
+function excessOf(
+  { member, clock }: BackupDeps,
+  { name, partitions, configs }: SavedTopic,
+  changes: SavedTopic['configs'],
+): string[] {
+  const { log } = topicLogConfig(new Map(Object.entries(configs)), member.view().settings)
+  if (!log.isDeleted) return []
+  const excess: string[] = []
   const hasExpired = partitions.some(
     ({ copy }) => copy.sizeBytes > 0 && clock.nowMs() - copy.oldestTimestampMs > log.retentionMs,
   )
-  if (log.isDeleted && log.retentionMs >= 0 && hasExpired) {
-    warnings.push(
-      `Topic ${name} has records older than its retention.ms of ${log.retentionMs}; to keep ` +
-        'them, restore it with --topic and --config retention.ms=-1',
-    )
-  }
+  if (log.retentionMs >= 0 && hasExpired)
+    excess.push(`Topic ${name} has records older than its retention.ms of ${log.retentionMs}`)
+  // A full topic always exceeds its own limit by a part of a segment, and loses nothing by that.
+  const hadLimit = 'retention.bytes' in configs && !('retention.bytes' in changes)
   const isLarger = partitions.some(({ copy }) => copy.sizeBytes > log.retentionBytes)
-  if (log.isDeleted && log.retentionBytes >= 0 && isLarger) {
-    warnings.push(
-      `Topic ${name} exceeds its retention.bytes of ${log.retentionBytes}; to keep its oldest ` +
-        'records, restore it with --topic and --config retention.bytes=-1',
-    )
-  }
-  return warnings
+  if (log.retentionBytes >= 0 && isLarger && !hadLimit)
+    excess.push(`Topic ${name} exceeds its retention.bytes of ${log.retentionBytes}`)
+  return excess
 }

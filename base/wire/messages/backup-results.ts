@@ -68,6 +68,8 @@ export interface RestorePlan {
   readonly topics: readonly RestoredTopic[]
   /** The topic settings that replace those in the backup. */
   readonly configs?: Readonly<Record<string, string>>
+  /** The topics with records that retention would delete soon after the restore. */
+  readonly expiringTopics?: readonly string[]
   readonly settingCount: number
   readonly aclCount: number
   readonly userCount: number

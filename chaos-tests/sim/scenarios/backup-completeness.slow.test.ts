@@ -1,6 +1,7 @@
 /** A backup has every record that it needs and none that was deleted, despite faults of objects. */
 import assert from 'node:assert/strict'
 import { deleteRecords } from '../../../base/wire/messages/21-delete-records.ts'
+import type { RestoreBackupOptions } from '../../../libraries/client/admin/backup-types.ts'
 import { BackedUp, topicOf } from './backed-up-cluster.ts'
 
 const backUp = (one: BackedUp) => one.wait(one.admin.createBackup())
@@ -175,6 +176,28 @@ describe('chaos-tests/sim/scenarios/backup-completeness', () => {
       for (const name of topics) assert.deepEqual(await one.values(`${name}-2`), ['a'])
       await one.runFor(30_000)
       for (const name of topics) assert.deepEqual(await one.values(`${name}-2`), [])
+    }))
+
+  it('restores records that retention would delete only if the loss is declared', () =>
+    BackedUp.play('expired', async (one) => {
+      const names = ['plain', 'tiered'] as const
+      for (const name of names) {
+        await one.create(name)
+        await one.send(name, 'a')
+        await alter(one, name, { 'retention.ms': '10000' })
+      }
+      const { id } = await backUp(one)
+      await one.wait(one.admin.deleteTopics(names))
+      await one.runFor(20_000)
+      const restore = (options: RestoreBackupOptions) => one.wait(one.admin.restoreBackup(options))
+      for (const options of [{}, { topics: names, configs: { 'retention.ms': 11_000 } }])
+        await assert.rejects(restore(options), { code: 'conflict', message: /plain, tiered/ })
+      assert.deepEqual(await one.wait(one.admin.listTopics()), [])
+      await restore({ id, topics: ['plain'], configs: { 'retention.ms': -1 } })
+      assert.deepEqual((await restore({ dryRun: true })).expiringTopics, ['tiered'])
+      await restore({ allowExpired: true })
+      await one.runFor(10_000)
+      assert.deepEqual([await one.values('plain'), await one.values('tiered')], [['a'], []])
     }))
 
   it('removes deleted records from the store with the last earlier backup', () =>

@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
+import { commandOf } from '../../../base/shell-command.ts'
 import { bytesText, counted, durationText } from '../../../base/units.ts'
 import type { BackupProgress, RestorePlan } from '../../../libraries/client/admin/backup-types.ts'
 import {
@@ -26,6 +27,7 @@ interface RestoreOptions extends SharedOptions {
   readonly topic?: readonly string[]
   readonly as?: string
   readonly config?: readonly string[]
+  readonly allowExpired?: boolean
   readonly yes?: boolean
   readonly dryRun?: boolean
 }
@@ -52,6 +54,7 @@ export function addBackupCommands(program: Command): void {
     )
     .option('--as <name>', 'Restore the one topic under this name')
     .option('-c, --config <key=value...>', 'Topic settings that replace those in the backup')
+    .option('--allow-expired', 'Restore a topic even if retention will then delete some of it')
     .option('--yes', 'Do not ask for confirmation')
     .option('--dry-run', 'Show the plan and change nothing')
     .action((id: string | undefined, options: RestoreOptions) =>
@@ -143,7 +146,7 @@ async function restore(
   cluster: Cluster,
   format: Format,
   id: string | undefined,
-  { topic: topics, as, config, yes, dryRun }: RestoreOptions,
+  { topic: topics, as, config, allowExpired, yes, dryRun }: RestoreOptions,
 ): Promise<void> {
   const requests = remoteRequests(cluster)
   const choice = { topics, as, configs: Object.fromEntries((config ?? []).map(splitSetting)) }
@@ -157,6 +160,20 @@ async function restore(
   if (others.length > 0) printStatus(`also restoring ${others.join(', ')}`)
   for (const warning of plan.warnings) printStatus(`warning: ${warning}`)
   if (dryRun === true) return
+  if (plan.expiringTopics !== undefined && allowExpired !== true) {
+    const selection = (topics ?? plan.expiringTopics).flatMap((name) => ['--topic', name])
+    const settings = [
+      ...(config ?? []).filter((one) => !/^retention\.(ms|bytes)=/.test(one)),
+      'retention.ms=-1',
+      'retention.bytes=-1',
+    ]
+    const flags = [...selection, ...(as === undefined ? [] : ['--as', as]), '--config', ...settings]
+    throw new UserError(
+      `retention would delete restored records of ${plan.expiringTopics.join(', ')}. To accept ` +
+        `that, add --allow-expired. To keep them, ${topics ? 'run' : 'first run'}: ` +
+        commandOf('odradek backup restore', [backup.id], flags),
+    )
+  }
   const pending = plan.topics.filter(({ state }) => state === 'pending')
   const changes = [...(pending.length > 0 ? [counted(pending.length, 'topic')] : []), ...others]
   if (changes.length > 0) await ask(`restore ${changes.join(', ')}?`, yes === true)
@@ -164,7 +181,12 @@ async function restore(
   if (isDone) return printResult(plan, format, 'nothing is left to restore from this backup')
   printStatus('if this command is interrupted, run it again to follow or resume the restore')
   const onProgress = progressPrinter(cluster, 'restored')
-  const result = await restoreBackup(requests, { ...choice, id: backup.id, onProgress })
+  const result = await restoreBackup(requests, {
+    ...choice,
+    id: backup.id,
+    allowExpired,
+    onProgress,
+  })
   printResult(result, format, `restored ${counted(result.topics.length, 'topic')}`)
 }
 

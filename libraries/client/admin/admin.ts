@@ -268,11 +268,11 @@ function backupMethods(requests: AdminRequests) {
       return createBackup(requests, options)
     },
     async restoreBackup(options = {}) {
-      const names = { id: true, topics: true, as: true, configs: true } as const
+      const names = { id: true, topics: true, as: true, configs: true, allowExpired: true } as const
       checkOptionNames('restoreBackup()', options, { ...names, dryRun: true, onProgress: true })
       if (options.as !== undefined) text('as', options.as)
       checkConfigs(options.configs ?? {}, false)
-      checkFlags(options, 'dryRun')
+      checkFlags(options, 'dryRun', 'allowExpired')
       if (options.id !== undefined) text('id', options.id)
       const topics = options.topics === undefined ? undefined : list('topics', options.topics)
       return restoreBackup(requests, { ...options, topics: topics?.map(nameOf) })

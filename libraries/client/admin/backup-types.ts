@@ -34,6 +34,8 @@ export interface RestoreBackupOptions extends VerifyBackupOptions {
   readonly as?: string | undefined
   /** Settings for the topics in `topics`, which replace those in the backup. */
   readonly configs?: Readonly<Record<string, string | number | boolean>> | undefined
+  /** Restores a topic even if retention will then delete some of its records. */
+  readonly allowExpired?: boolean | undefined
   /** Returns the plan, and changes nothing. */
   readonly dryRun?: boolean | undefined
 }

@@ -106,5 +106,15 @@ export async function restoreBackup(
   }))
   const fields = { kind: 'restore', backupId, topics, targetName, configs }
   const plan = await start<RestorePlan>(requests, { ...fields, validateOnly: true })
-  return dryRun ? plan : runJob(requests, { ...fields, backupId: plan.backup.id }, options)
+  if (dryRun) return plan
+  if (plan.expiringTopics !== undefined && !options.allowExpired) {
+    throw new UserError(
+      `retention would delete restored records of ${plan.expiringTopics.join(', ')}. To keep ` +
+        "them, restore these topics first, with configs: { 'retention.ms': -1, " +
+        "'retention.bytes': -1 }. To accept the loss, pass allowExpired: true",
+      1,
+      { code: 'conflict' },
+    )
+  }
+  return runJob(requests, { ...fields, backupId: plan.backup.id }, options)
 }
