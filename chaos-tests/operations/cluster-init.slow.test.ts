@@ -2,7 +2,14 @@
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { appendFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  appendFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -10,7 +17,9 @@ import { freePort } from '../../base/testing/free-ports.ts'
 import { PROGRAM } from '../../base/testing/program.ts'
 import { skipWithout } from '../../base/testing/skip-without.ts'
 import { until } from '../../base/testing/until.ts'
+import { propertiesText } from '../../cli/deploy/init/secure-settings.ts'
 import { freeDevPort } from '../../cli/dev/testing/free-port.ts'
+import { localStoreSettings } from '../../kafka/config/object-store.ts'
 import { connect, json, string, topic } from '../../libraries/client/client.ts'
 import { queue } from '../../libraries/queue/queue.ts'
 import { avro, type RegistryError, schemaRegistry } from '../../libraries/schemas/schemas.ts'
@@ -43,7 +52,12 @@ describe('operations/cluster-init', function () {
     await odradek(`cluster init ${[1, 2, 3].map((id) => `${id}=${addressOf(id)}`).join(' ')}`)
     const registry = `schema.registry.address=127.0.0.1:${port + 2}\n`
     appendFileSync(join(cwd, 'secrets/node-1/server.properties'), registry)
-    for (const id of [1, 2, 3]) start(id)
+    mkdirSync(join(cwd, 'store'))
+    const store = propertiesText('Backups', localStoreSettings(join(cwd, 'store')))
+    for (const id of [1, 2, 3]) {
+      appendFileSync(join(cwd, `secrets/node-${id}/server.properties`), store)
+      start(id)
+    }
     await admin('cluster health --exit-when-healthy')
   })
   after(async () => {
@@ -96,6 +110,14 @@ describe('operations/cluster-init', function () {
     await assert.rejects(
       connect({ configFile: join(cwd, 'empty.properties') }),
       /bootstrap\.servers/,
+    )
+  })
+
+  it('takes backups that have the users', async () => {
+    await until(
+      'a backup leaves nothing out',
+      async () => JSON.parse((await admin('backup create -o json')).stdout).warnings.length === 0,
+      { timeoutMs: 30_000, intervalMs: 1000 },
     )
   })
 

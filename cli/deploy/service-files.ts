@@ -17,6 +17,7 @@ import { dirname, join, resolve } from 'node:path'
 import type { Settings } from '../../kafka/config/settings.ts'
 import { printStatus } from '../output.ts'
 import { isNodeFolder, readSettingsFile, settingsFileIn } from '../server/settings-file.ts'
+import { SECRETS_KEY } from './init/secure-settings.ts'
 import { CA_CERTIFICATE, NODE_CERTIFICATE } from './init/templates.ts'
 import { copyPackage, PACKAGE_ROOT } from './package-copy.ts'
 
@@ -77,17 +78,22 @@ export class ServiceFiles {
 
   /**
    * Returns the contents of the files to install, by path. `source` is a properties file, or a
-   * node's folder, whose certificates go next to the settings. Throws UserError.
+   * node's folder, whose certificates and keys go next to the settings. Throws UserError.
    */
   filesFrom(source: string): [path: string, text: string][] {
     if (!isNodeFolder(source)) return [[this.settingsFile, readSettingsFile(source)]]
     let settings = readSettingsFile(settingsFileIn(source))
-    const certificates = [NODE_CERTIFICATE, CA_CERTIFICATE].map((name): [string, string] => {
+    const names = [NODE_CERTIFICATE, CA_CERTIFICATE]
+    if (existsSync(join(source, SECRETS_KEY))) names.push(SECRETS_KEY)
+    const files = names.map((name): [string, string] => {
       const path = join(dirname(this.settingsFile), name)
-      settings = settings.replaceAll(new RegExp(`(?<=\\.location *= *)${name}$`, 'gm'), path)
-      return [path, readSettingsFile(join(source, name))]
+      const value = new RegExp(`(?<=\\.(?:location|file) *= *)${name}$`, 'gm')
+      settings = settings.replaceAll(value, path)
+      // The installed keys may have been rotated, and the node's secrets would be lost with them.
+      const isKept = name === SECRETS_KEY && existsSync(path)
+      return [path, readSettingsFile(isKept ? path : join(source, name))]
     })
-    return [...certificates, [this.settingsFile, settings]]
+    return [...files, [this.settingsFile, settings]]
   }
 
   /** Copies the program next to the installed one, without affecting a running node. */

@@ -40,6 +40,7 @@ describe('cli/deploy/service', () => {
       const settings = load(written.get(files.settingsFile)!)
       assert.match(written.get(settings.text('ssl.keystore.location'))!, /PRIVATE KEY/)
       assert.match(written.get(settings.text('ssl.truststore.location'))!, /CERTIFICATE/)
+      assert.match(written.get(settings.text('secrets.key.file'))!, /^\S{44}$/m)
       const install = (installed?: string) => () =>
         expectSameData(folder, { files, settings }, installed ? load(installed) : undefined)
       install()()

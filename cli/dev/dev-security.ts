@@ -20,8 +20,10 @@ import {
   certificateSettings,
   firstUsers,
   MECHANISM,
+  newKeyFile,
   newPassword,
   propertiesText,
+  SECRETS_KEY,
 } from '../deploy/init/secure-settings.ts'
 import { readSettingsFile } from '../server/settings-file.ts'
 
@@ -35,7 +37,6 @@ export interface DevSecurity {
   readonly clusterId: string
 }
 
-const KEY_BYTES = 32
 const LOOPBACK = ['localhost', '127.0.0.1', '::1']
 
 export function prepareSecurity(
@@ -54,9 +55,7 @@ export function prepareSecurity(
     writeSecret(certificateOf(folder, nodeId), certificate)
   }
   const secretsFile = keysIn(folder)
-  if (!existsSync(secretsFile)) {
-    writeSecret(secretsFile, `${realRandom.bytes(KEY_BYTES).toString('base64')}\n`)
-  }
+  if (!existsSync(secretsFile)) writeSecret(secretsFile, newKeyFile())
   const password = passwordIn(clientFile) ?? newPassword()
   const client = { ...adminSettings(password), 'ssl.truststore.location': authority }
   writeSecret(
@@ -67,7 +66,7 @@ export function prepareSecurity(
 }
 
 /** The key file that encrypts secrets in the metadata log. */
-const keysIn = (folder: string) => join(folder, 'secrets.key')
+const keysIn = (folder: string) => join(folder, SECRETS_KEY)
 
 const certificateOf = (folder: string, nodeId: number) => join(folder, `node-${nodeId}.pem`)
 

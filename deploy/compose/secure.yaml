@@ -43,7 +43,8 @@ services:
       - |
         cd /from
         for node in node-1 node-2 node-3; do
-          install -m600 -o10001 -t /to/$$node $$node/server.properties $$node/node.pem $$node/ca.pem
+          install -m600 -o10001 -t /to/$$node $$node/server.properties $$node/node.pem $$node/ca.pem \
+            $$node/secrets.key
         done
         install -m600 -o10001 -t /to/client client.properties
         install -m600 -o65534 -t /to/prometheus prometheus/ca.pem prometheus/metrics-password

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { X509Certificate } from 'node:crypto'
+import { randomBytes, X509Certificate } from 'node:crypto'
 import {
   chmodSync,
   mkdirSync,
@@ -105,7 +105,12 @@ describe('cli/deploy/init', () => {
 
   it('adds a node as a broker of the same cluster', () => {
     init(...THREE)
-    const added = ['node-4/ca.pem', 'node-4/node.pem', 'node-4/server.properties']
+    const added = [
+      'node-4/ca.pem',
+      'node-4/node.pem',
+      'node-4/secrets.key',
+      'node-4/server.properties',
+    ]
     assert.deepEqual(
       changedBy(() => init('4=10.0.0.4')),
       ['client.properties', ...added, 'nodes.json'],
@@ -113,6 +118,15 @@ describe('cli/deploy/init', () => {
     assert.equal(load(4).isController, false)
     assert.deepEqual(load(4).voters, load(1).voters)
     assert.equal(load(4).text('cluster.id'), load(1).text('cluster.id'))
+  })
+
+  it('gives all nodes one key for their secrets, and never replaces that of a node', () => {
+    init(...THREE)
+    const keysOf = (id: number) => read(`node-${id}/${load(id).text('secrets.key.file')}`)
+    const rotated = `${randomBytes(32).toString('base64')}\n${keysOf(1)}`
+    writeFileSync(join(dir, 'node-1/secrets.key'), rotated)
+    init(...THREE, '4=10.0.0.4')
+    assert.deepEqual([1, 2, 3, 4].map(keysOf), [rotated, ...Array(3).fill(read('secrets.key'))])
   })
 
   it("keeps the owner's settings when a host changes", () => {
@@ -190,13 +204,14 @@ describe('cli/deploy/init', () => {
       ['admin-password', 'a,b'],
       ['cluster-id', 'abc'],
       ['nodes.json', '{}'],
+      ['secrets.key', 'short'],
     ] as const) {
       const kept = read(name)
       writeFileSync(join(dir, name), text)
       rejected()
       writeFileSync(join(dir, name), kept)
     }
-    for (const name of ['admin-password', 'ca.key', 'ca.pem']) {
+    for (const name of ['secrets.key', 'admin-password', 'ca.key', 'ca.pem']) {
       rmSync(join(dir, name))
       rejected()
     }

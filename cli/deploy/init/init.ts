@@ -9,6 +9,7 @@ import type { Command } from 'commander'
 import { hostPort } from '../../../base/address.ts'
 import { UserError } from '../../../base/errors.ts'
 import { realRandom } from '../../../base/real/random.ts'
+import { Vault } from '../../../base/security/vault.ts'
 import { commandOf } from '../../../base/shell-command.ts'
 import { decodeText } from '../../../base/text.ts'
 import { newUuid } from '../../../kafka/metadata/identity/meta-properties.ts'
@@ -27,7 +28,7 @@ import { onFile, replaceFile } from '../../private-files.ts'
 import { SETTINGS_FILE } from '../../server/settings-file.ts'
 import { PACKAGE_ROOT } from '../package-copy.ts'
 import { kafkaAddress, type Member, mergeMembers, parseMembers } from './members.ts'
-import { newPassword } from './secure-settings.ts'
+import { newKeyFile, newPassword, SECRETS_KEY } from './secure-settings.ts'
 import {
   CA_CERTIFICATE,
   type ClusterPlan,
@@ -93,6 +94,7 @@ export function initCluster(nodes: readonly string[], options: InitOptions): Out
     throw usage(`${dir} lacks the CA that the nodes trust: restore ca.key and ca.pem`)
   }
   const plan = { ...credentialsIn(dir, existing), members }
+  const keys = keysIn(dir)
   const before = { ...plan, members: known }
   const { clusterId } = plan
   const write = (path: string, text: string) => replaceFile(join(dir, path), text)
@@ -107,6 +109,7 @@ export function initCluster(nodes: readonly string[], options: InitOptions): Out
   write(CLUSTER_ID, clusterId)
   write(ADMIN_PASSWORD, plan.adminPassword)
   write(SCRAPER_PASSWORD, plan.scraperPassword)
+  write(SECRETS_KEY, keys)
   write(CLIENT_FILE, clientProperties(plan, trusted))
   const changed: string[] = []
   const adopted: number[] = []
@@ -124,6 +127,8 @@ export function initCluster(nodes: readonly string[], options: InitOptions): Out
     )
     if (isChanged) changed.push(file)
     if (!isNamed) continue
+    // A node's own file may have newer keys, without which its secrets would be lost.
+    if (!existsSync(join(folder, SECRETS_KEY))) replaceFile(join(folder, SECRETS_KEY), keys)
     const certificate = issueForNode(authority, { ...member, clusterId }, days)
     replaceFile(join(folder, CA_CERTIFICATE), trusted)
     replaceFile(join(folder, NODE_CERTIFICATE), certificate)
@@ -202,6 +207,18 @@ function credentialsIn(
     adminPassword: password(ADMIN_PASSWORD),
     scraperPassword: password(SCRAPER_PASSWORD),
   }
+}
+
+/** Returns the text of the cluster's key file. Only the first run generates one. */
+function keysIn(dir: string): string {
+  const file = join(dir, SECRETS_KEY)
+  if (!existsSync(file)) {
+    if (existsSync(join(dir, MEMBERS))) throw usage(`${file} is missing: copy it from a node`)
+    return newKeyFile()
+  }
+  const text = read(file)
+  new Vault(text) // Throws UserError if a key is invalid.
+  return text
 }
 
 /**

@@ -4,7 +4,9 @@ import { realRandom } from '../../../base/real/random.ts'
 export const ADMIN = 'admin'
 export const SCRAPER = 'metrics'
 export const MECHANISM = 'SCRAM-SHA-512'
+export const SECRETS_KEY = 'secrets.key'
 const PASSWORD_BYTES = 24
+const KEY_BYTES = 32
 
 export interface LinkFiles {
   readonly clusterId: string
@@ -14,6 +16,9 @@ export interface LinkFiles {
 
 /** Returns a password that needs no escaping in any of the generated files. */
 export const newPassword = (): string => realRandom.bytes(PASSWORD_BYTES).toString('base64url')
+
+/** Returns the text of a new `secrets.key.file`. */
+export const newKeyFile = (): string => `${realRandom.bytes(KEY_BYTES).toString('base64')}\n`
 
 /** Returns the settings with which nodes authenticate each other. `protocol` is for clients. */
 export function certificateSettings(files: LinkFiles, protocol: string): Record<string, string> {

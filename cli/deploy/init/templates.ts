@@ -9,6 +9,7 @@ import {
   MECHANISM,
   propertiesText,
   SCRAPER,
+  SECRETS_KEY,
 } from './secure-settings.ts'
 
 export interface ClusterPlan {
@@ -48,6 +49,7 @@ export function serverProperties(plan: ClusterPlan, member: Member): string {
       ...httpSettings(member),
       'http.tls': 'node',
       ...certificateSettings(files, 'SASL_SSL'),
+      'secrets.key.file': SECRETS_KEY,
       'sasl.enabled.mechanisms': MECHANISM,
       'super.users': `User:${ADMIN}`,
       ...(member.isVoter && {
