@@ -19,7 +19,7 @@ import { changeMirror, mirrorStatus } from '../../libraries/client/admin/mirror.
 import { alterQuotas, listQuotas } from '../../libraries/client/admin/quotas.ts'
 import { aclOf } from './party.ts'
 import { runCommand } from './sim-commands.ts'
-import { SimPair } from './sim-pair.ts'
+import { AUTHORIZED, SimPair } from './sim-pair.ts'
 
 const operatorOf = (topics: string) => aclOf('ANONYMOUS', 'all', 'topic', topics)
 const denied = (acl: Acl): Acl => ({ ...acl, permissionType: PERMISSIONS.deny })
@@ -284,6 +284,29 @@ describe('chaos-tests/mirror: copied permissions', () => {
       assert.deepEqual(lines?.sort(), stale.map(describeAcl).sort())
     })
   })
+
+  for (const [kind, settings] of Object.entries({
+    'has no authorizer': {},
+    'allows everyone without ACLs': { ...AUTHORIZED, 'allow.everyone.if.no.acl.found': 'true' },
+  })) {
+    it(`must be given up explicitly for a cluster that ${kind}`, () =>
+      SimPair.play(
+        1,
+        1,
+        async (pair) => {
+          await pair.source.create('a-orders')
+          await runCommand(pair, { command: 'create', dryRun: true })
+          await assert.rejects(runCommand(pair, { command: 'create' }), /a-orders.*--allow-open/)
+          assert.equal(await mirrorStatus(pair.here.requests), null)
+          await runCommand(pair, { command: 'create', allowOpen: true })
+          await runCommand(pair, { command: 'create' })
+          await pair.source.create('late')
+          await assert.rejects(runCommand(pair, { command: 'promote' }), /late.*--allow-open/)
+          await runCommand(pair, { command: 'promote', allowOpen: true })
+        },
+        settings,
+      ))
+  }
 
   it('leave out a quota of zero, which Kafka 2.8 accepts', () =>
     play([], async (pair) => {

@@ -14,6 +14,7 @@ export interface Invocation {
   readonly topics?: string[]
   readonly exclude?: string[]
   readonly renumber?: boolean
+  readonly allowOpen?: boolean
   readonly dryRun?: boolean
 }
 

@@ -12,9 +12,13 @@ const SETTINGS = {
   'transaction.state.log.num.partitions': '1',
   'log.cleaner.backoff.ms': '500',
   'log.retention.check.interval.ms': '500',
+}
+export const AUTHORIZED = {
   'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
   'super.users': 'User:ANONYMOUS',
 }
+
+type Security = Readonly<Record<string, string>>
 
 export class SimPair {
   readonly cluster: SimCluster
@@ -23,20 +27,30 @@ export class SimPair {
   readonly here: Party
   readonly source: Party
 
-  private constructor(seed: number, nodeCount: number) {
+  private constructor(seed: number, nodeCount: number, security?: Security) {
     const options = { nodes: nodeCount + 1, maybeProbability: 0, isPunctual: true }
-    this.cluster = new SimCluster(seed, { ...options, settings: SETTINGS })
+    const settings = { ...SETTINGS, ...(security === undefined && AUTHORIZED) }
+    this.cluster = new SimCluster(seed, { ...options, settings })
     this.nodes = this.cluster.nodes.slice(0, nodeCount)
     this.sourceNode = this.cluster.node(nodeCount + 1)
+    if (security !== undefined) {
+      for (const node of this.nodes) node.settings = security
+      this.sourceNode.settings = AUTHORIZED
+    }
     this.here = this.#start(this.nodes)
     this.source = this.#start([this.sourceNode])
   }
 
-  /** Runs a scenario on virtual time. No node may crash. */
-  static async play(seed: number, nodeCount: number, scenario: (pair: SimPair) => Promise<void>) {
+  /** Runs a scenario on virtual time. No node may crash. `security` is for `here` alone. */
+  static async play(
+    seed: number,
+    nodeCount: number,
+    scenario: (pair: SimPair) => Promise<void>,
+    security?: Security,
+  ) {
     const errors: unknown[] = []
     const run = async () => {
-      const pair = new SimPair(seed, nodeCount)
+      const pair = new SimPair(seed, nodeCount, security)
       const { sim, nodes, crashes } = pair.cluster
       await sim.complete(pair.until('all nodes serve', () => nodes.every((one) => one.running)))
       await sim.complete(scenario(pair), LIMIT_MS).finally(() => assert.deepEqual(crashes, []))

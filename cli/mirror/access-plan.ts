@@ -1,5 +1,6 @@
 /** Plans the ACLs, quotas and group settings that are copied with the topics. */
 import { forEachConcurrently } from '../../base/concurrency.ts'
+import { UserError } from '../../base/errors.ts'
 import { type Acl, aclKey, aclWords, RESOURCES } from '../../base/security/acls.ts'
 import { quotaKey } from '../../base/security/quotas.ts'
 import { counted } from '../../base/units.ts'
@@ -31,13 +32,15 @@ import {
 import { allGroups, CONCURRENT_REQUESTS } from './groups.ts'
 import { expectPermissions, hiddenTopics } from './permissions.ts'
 import { linesOf, type Plan } from './plan.ts'
-import { isRejection, listed, type Side, type Sides } from './sides.ts'
+import { isRejection, listed, nodeSecurityOf, type Side, type Sides } from './sides.ts'
 import { type MovedTopic, namesOf, selectorOf } from './states.ts'
 
 const ACLS_PER_REQUEST = 1000
 const ONLY_IN_SOURCE = ['uncopied', 'discarded']
 
 export interface AccessPlan {
+  /** The new copies that everyone could use here, although the source protects their originals. */
+  readonly opened: readonly string[]
   readonly acls: readonly Acl[]
   readonly quotas: readonly Quota[]
   readonly groupSettings: readonly { group: string; name: string; value: string }[]
@@ -83,6 +86,15 @@ export async function planAccess(
   const used = [...names].map(topicPattern).concat(readers.map(groupPattern))
   warnOfLockouts(after, theirs, used, plan)
   plan.warnings = plan.warnings.concat(exposureOf(theirs, after, here, [...names]))
+  // A source without ACLs may still admit only its users, which a cluster without them cannot do.
+  const losesLogin =
+    ours.absence !== '' && nodeSecurityOf(definition.configFile).login !== undefined
+  const opened = namesOf(plan.topics.filter((one) => one.existingPartitions === 0)).filter(
+    (name) => {
+      const pattern = topicPattern(name)
+      return after.isOpen(pattern) && (losesLogin || !theirs.isOpen(pattern))
+    },
+  )
 
   const quotas = await planQuotas(sides, hasOwn, revoked, plan)
   const known = new Set(namesOf(await readList(here, 'SCRAM users', listUsers, plan)))
@@ -92,7 +104,17 @@ export async function planAccess(
   if (missing.length > 0) {
     plan.leftOut.push(`the SCRAM users ${listed(missing, 100)}, whose passwords cannot be read`)
   }
-  return { acls, quotas, groupSettings: await planGroupSettings(source, here, groups, plan) }
+  const groupSettings = await planGroupSettings(source, here, groups, plan)
+  return { opened, acls, quotas, groupSettings }
+}
+
+/** Throws UserError if the plan would open protected topics, unless the user has declared that. */
+export function expectProtected({ opened }: AccessPlan, allowsOpen: boolean | undefined): void {
+  if (opened.length === 0 || allowsOpen) return
+  throw new UserError(
+    `everyone who reaches this cluster could use ${listed(opened)}, which the source may protect. ` +
+      'Secure this cluster first (docs/operate/security.md), or add --allow-open',
+  )
 }
 
 function transactionalIdsOf({ requests }: Side): Promise<Pattern[]> {
@@ -164,7 +186,7 @@ export function exposureOf(
 ): string[] {
   const notes = names.flatMap((name) => {
     const pattern = topicPattern(name)
-    if (from.mayBeOpen && !from.guards(pattern)) return []
+    if (from.isOpen(pattern)) return []
     if (!to.guards(pattern)) return { name, text: `${side.name} may let everyone use these topics` }
     return to
       .on(pattern)

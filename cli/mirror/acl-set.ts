@@ -155,6 +155,11 @@ export class AclSet {
     return { missing: missing.map(describeAcl), isOpened }
   }
 
+  /** Whether the resource is known to be open to every user. */
+  isOpen(pattern: Pattern): boolean {
+    return this.mayBeOpen === true && !this.guards(pattern)
+  }
+
   /** Whether the resource is known to be closed to users without an ACL. */
   guards(pattern: Pattern): boolean {
     return this.mayBeOpen === false || this.on(pattern).length > 0

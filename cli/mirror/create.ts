@@ -6,6 +6,7 @@ import { changeMirror } from '../../libraries/client/admin/mirror.ts'
 import { EXIT } from '../client/session.ts'
 import { ask } from '../confirm.ts'
 import { type Format, printResult, printStatus } from '../output.ts'
+import { expectProtected } from './access-plan.ts'
 import { applyCopies, planCopies } from './copies.ts'
 import { allGroups, isOfType } from './groups.ts'
 import { isChanged, linesOf, type Note, printPlan } from './plan.ts'
@@ -38,6 +39,7 @@ export interface CreateOptions extends SourceOptions {
   readonly topics?: readonly string[]
   readonly exclude?: readonly string[]
   readonly throttle?: string
+  readonly allowOpen?: boolean
   readonly dryRun?: boolean
 }
 
@@ -57,6 +59,7 @@ export async function create(
   printPlan(plan, format)
   printStatus(`to copy at the promotion: the positions of ${counted(plan.groupCount, 'group')}`)
   if (options.dryRun) return printResult(plan, format, 'nothing was changed')
+  expectProtected(plan, options.allowOpen)
   if (old === null || plan.changes.length > 0 || plan.topics.some(isChanged)) {
     await ask(`apply this plan and copy from ${definition.bootstrap}?`, options.yes === true)
   }

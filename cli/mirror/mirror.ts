@@ -53,6 +53,8 @@ export function addMirrorCommands(program: Command): void {
     new Option('--registry <urls>', "URLs of this cluster's schema registry").env(
       'SCHEMA_REGISTRY_URL',
     )
+  const allowOpen = () =>
+    new Option('--allow-open', 'Copy protected topics even if everyone could use them here')
   const withSource = (name: string, description: string) =>
     command(name, description)
       .option('--source-config <file>', "Properties file with the source's TLS and SASL settings")
@@ -82,6 +84,7 @@ export function addMirrorCommands(program: Command): void {
       patterns,
     )
     .option('--throttle <rate>', 'Bytes per second that each node may copy, such as 50MB, or none')
+    .addOption(allowOpen())
     .option('--dry-run', 'Show the plan and change nothing')
     .action((source: string, options: CreateOptions) =>
       withCluster(options, (cluster, format) => connect(cluster, format, source, options)),
@@ -92,6 +95,7 @@ export function addMirrorCommands(program: Command): void {
   ).action((options: SourceOptions) => withCluster(options, status))
   withWait('promote', 'Finish the copy, bring over the positions of groups, and accept writes')
     .option('--topics <patterns>', 'Promote only these topics', patterns)
+    .addOption(allowOpen())
     .action((options: PromoteOptions) =>
       withCluster(options, (cluster, format) => promote(cluster, format, options)),
     )

@@ -9,6 +9,7 @@ import { withRegistry } from '../client/registry.ts'
 import { EXIT } from '../client/session.ts'
 import { modeOf } from '../commands/topics/schema-import.ts'
 import { type Format, printResult, printStatus } from '../output.ts'
+import { expectProtected } from './access-plan.ts'
 import { applyCopies, planCopies } from './copies.ts'
 import { Approval, linesOf } from './plan.ts'
 import {
@@ -48,6 +49,7 @@ const STALL_MS_MIN = 60_000
 
 export interface PromoteOptions extends SourceOptions, QuietOptions {
   readonly topics?: readonly string[]
+  readonly allowOpen?: boolean
 }
 
 export async function promote(cluster: Cluster, format: Format, options: PromoteOptions) {
@@ -154,6 +156,7 @@ export async function promoteTopics(
   const approval = new Approval(format, options)
   const prepare = async (groups?: readonly MirrorGroup[]) => {
     const { mirrorId, plan, schemas } = await planPromotion(sides, options, groups)
+    expectProtected(plan, options.allowOpen)
     const question = `stop copying ${counted(plan.topics.length, 'topic')} and accept writes here?`
     const isNew = plan.changes.length > 0 && (await approval.obtain(plan, question))
     await applyCopies(sides, mirrorId, plan)
