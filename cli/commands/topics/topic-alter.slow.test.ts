@@ -69,4 +69,35 @@ describe('cli/commands/topics/topic alter', function () {
     }
     assert.deepEqual(await shapeOf('mixed'), [2, {}])
   })
+
+  it('names the commands that give a compacted topic more partitions', async () => {
+    const configs = { 'cleanup.policy': 'compact', 'max.compaction.lag.ms': '86400000' }
+    await ok('odradek topic create rows -p 2 -c cleanup.policy=compact max.compaction.lag.ms=1d')
+    const keys = Array.from({ length: 30 }, (_, at) => `key-${at}`)
+    await write('rows', [
+      ...keys.map((key) => ({ key, value: 'old' })),
+      { key: keys[0], value: null },
+    ])
+    const { err } = await shell('odradek topic alter rows -p 5')
+    await ok(/npx odradek topic create.*/.exec(err)?.[0] ?? assert.fail(err))
+    assert.deepEqual(await shapeOf('rows-v2'), [5, configs])
+    await write(
+      'rows-v2',
+      keys.map((key) => ({ key, value: 'new' })),
+    )
+    const lines = await ok('odradek consume rows-v2 --from-beginning --exit -o json')
+    const records = lines
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line))
+    for (const key of keys) {
+      const own = records.filter((one) => one.key === key)
+      assert.equal(new Set(own.map(({ partition }) => partition)).size, 1, key)
+      const values = key === keys[0] ? ['old', null, 'new'] : ['old', 'new']
+      assert.deepEqual(
+        own.map(({ value }) => value),
+        values,
+      )
+    }
+  })
 })

@@ -159,6 +159,7 @@ const COPY_FLAGS = ['--from-beginning', '--exit', '-o', 'json']
 async function checkCanGrow(
   requests: AdminRequests,
   topic: string,
+  count: number,
   planned: PlannedConfigs,
 ): Promise<void> {
   await checkNoAppIsPinned(requests, topic)
@@ -167,11 +168,23 @@ async function checkCanGrow(
   if (!policy?.includes('compact')) return
   if ((await lookUpRanges(requests, topic)).every(({ earliest, latest }) => earliest === latest))
     return
+  const own = [...(configs ?? [])].flatMap(([name, { value, isOverride }]) =>
+    isOverride ? [[name, value] as const] : [],
+  )
+  const settings = Object.entries({
+    ...Object.fromEntries(own),
+    ...planned,
+    'cleanup.policy': policy,
+  }).flatMap(([name, value]) => (value === null ? [] : `${name}=${value}`))
+  const { length } = (await describeTopic(requests, topic)).partitions[0]!.replicas
+  const shape = ['--partitions', count, '--replicas', length, '--config', ...settings]
+  const copy = `${topic}-v2`
   throw conflict(
     `In the compacted topic ${topic}, a key that moves to another partition would keep its old ` +
-      'row, even after a tombstone. Create a topic with more partitions, and copy the rows with: ' +
+      'row, even after a tombstone. Stop its producers, and copy the rows to a new topic with: ' +
+      `${commandOf('npx odradek topic create', [copy], shape)} && ` +
       `${commandOf('npx odradek consume', [topic], COPY_FLAGS)} | ` +
-      'npx odradek produce NEW_TOPIC --repartition',
+      commandOf('npx odradek produce', [copy], ['--repartition']),
   )
 }
 
@@ -186,7 +199,7 @@ export async function growTopic(
   const topics = [{ name, count, assignments: null }]
   const body = { topics, timeoutMs: requests.timeoutMs, validateOnly }
   const wasGrown = ((await topicBefore(requests, name))?.partitions.length ?? 0) >= count
-  if (!wasGrown) await checkCanGrow(requests, name, planned)
+  if (!wasGrown) await checkCanGrow(requests, name, count, planned)
   return askOnce(
     requests,
     { to: 'controller', api: createPartitions, body },
