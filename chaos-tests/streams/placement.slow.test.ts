@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
 import { seeds, shortOrLong } from '../../base/testing/test-run.ts'
+import { adminOf } from '../../libraries/client/admin/admin.ts'
 import { PARTITIONERS } from '../../libraries/client/partitioner.ts'
 import { app, json, type Stream, string, topic, tumbling } from '../../libraries/streams/app.ts'
 import { Site } from './backlog/site.ts'
@@ -144,6 +145,38 @@ describe('the placement of state', () => {
       }
     }))
 
+  const WITH_TOTAL = {
+    state: (usage: Numbers) => void usage.count('total'),
+    'a keyBy': (usage: Numbers) => usage.keyBy('spare', () => 'all', string).to(numbers('all')),
+  }
+  for (const [name, addTo] of Object.entries(WITH_TOTAL)) {
+    for (const isRemoved of [false, true]) {
+      it(`stays right if a canary ${isRemoved ? 'lacks' : 'adds'} ${name}`, () =>
+        Site.play('canary', async (site) => {
+          for (const one of ['usage', 'out', 'all']) await site.create(one, PARTITIONS)
+          const releaseOf = (hasMore: boolean) => () => {
+            const program = app('meter', (t) => {
+              const usage: Numbers = t.stream(numbers('usage'))
+              KINDS.count.build(usage)
+              if (hasMore) addTo(usage)
+            })
+            return Object.assign(program, { accepted: ['total'] })
+          }
+          await write(site, 'usage', 'java', [1])
+          await site.start('old', releaseOf(isRemoved))
+          await site.runFor(2000)
+          await assert.rejects(site.start('canary', releaseOf(!isRemoved)), /cannot run beside/)
+          await site.stop('canary')
+          await site.start('restarted', releaseOf(isRemoved))
+          for (const one of ['old', 'restarted']) await site.stop(one)
+          // Later rollouts are not affected by what the earlier release has left.
+          for (const one of ['a', 'b']) await site.start(one, releaseOf(!isRemoved))
+          await write(site, 'usage', 'java', [1])
+          assert.deepEqual(await countsOf(site, 2), upTo(2))
+        }))
+    }
+  }
+
   it("is not given up for the partitioner 'any' once a keyBy has placed it", () =>
     Site.play('any', async (site) => {
       for (const name of ['usage', 'out']) await site.create(name, PARTITIONS)
@@ -210,5 +243,34 @@ describe('the placement of state', () => {
       })
       return play(random.pick(Object.keys(KINDS)) as keyof typeof KINDS, producer, releases)
     })
+  }
+})
+
+describe('an input that gains partitions under traffic', () => {
+  for (const [grace, processes] of [
+    ['0s', 1],
+    ['2s', 2],
+  ] as const) {
+    it(`has no late record with a grace of ${grace} in ${processes} processes`, () =>
+      Site.play('growing', async (site) => {
+        for (const name of ['usage', 'out']) await site.create(name, 2)
+        const program = () =>
+          app('meter', (t) => {
+            const keyed = t.stream(numbers('usage')).keyBy('by-key', (_, key) => key, string)
+            const counts = keyed.window(tumbling('5s', { grace })).count('counts')
+            counts.updates(EVERY).to(out, (_, { key }) => key)
+          })
+        for (let at = 0; at < processes; at++) await site.start(`host-${at}`, program)
+        const admin = adminOf(site.client, new SimRandom('admin'))
+        const rounds = 80
+        for (let round = 0; round < rounds; round++) {
+          if (round === 11) await site.all.ask(admin.createPartitions('usage', 6))
+          const { length } = (await site.all.ask(site.client.refresh('usage'))).partitions
+          const records = KEYS.map((key, at) => ({ key, value: 1, partition: at % length }))
+          await site.write('usage', records)
+          await site.runFor(500)
+        }
+        assert.equal((await site.read('out', rounds * KEYS.length)).length, rounds * KEYS.length)
+      }))
   }
 })

@@ -97,9 +97,9 @@ describe('a release', () => {
     })
   })
 
-  for (const isWithdrawn of [false, true]) {
-    const outcome = isWithdrawn ? 'stops if the old one has had its rows since' : 'can take over'
-    it(`that adds an operator to a table beside a running process ${outcome}`, async () => {
+  for (const hasCheck of [true, false]) {
+    const outcome = hasCheck ? 'stops the old process' : 'stops if the old one has had its rows'
+    it(`that adds an operator to a table while an old process is frozen ${outcome}`, async () => {
       await Site.play('canary', async (site) => {
         const plain = () => app('shop', (t) => t.table('rows', orders))
         const mapped = () => app('shop', (t) => ({ n: t.table('rows', orders).map('n', Number) }))
@@ -108,19 +108,24 @@ describe('a release', () => {
           'orders',
           rowsOf(20, () => 1),
         )
-        await site.start('a', plain)
+        const old = await site.start('a', plain)
+        // The library of the previous release does not look for other releases.
+        if (!hasCheck) old.topology.checkCurrent = async () => {}
         await site.runFor(2000)
+        site.all.cluster.sim.host('a').freeze()
         await site.start('b', mapped)
         await site.runFor(2000)
-        await site.stop(isWithdrawn ? 'b' : 'a')
+        await site.stop('b')
+        site.all.cluster.sim.host('a').thaw()
         await site.write(
           'orders',
           rowsOf(20, () => 2),
         )
-        await site.runFor(2000)
-        await site.stop(isWithdrawn ? 'a' : 'b')
+        await site.runFor(5000)
+        if (hasCheck) assert.match(old.health().reason!, /another version of shop has started/)
+        await site.stop('a')
         const next = mapped()
-        if (isWithdrawn) {
+        if (!hasCheck) {
           await assert.rejects(
             site.start('c', () => next),
             /n has missed the changes/,
@@ -128,6 +133,7 @@ describe('a release', () => {
           return site.kill('c')
         }
         const { n } = (await site.start('c', () => next)).queries.storesOf(next.made)
+        await site.runFor(2000)
         for (const { key } of rowsOf(20)) assert.equal(await n.get(key), 2)
       })
     })

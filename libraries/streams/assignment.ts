@@ -64,6 +64,7 @@ export class Assignment implements Holder, CommitListener {
     this.fetcher = new Fetcher(run, {
       onFetched: () => this.#checkTopicIds(),
       onOvertaken: () => this.reset(),
+      onPartitions: () => this.onPartitions(),
     })
     this.membership = new Membership(run, this)
     this.opener = new StoreOpener({
@@ -92,8 +93,10 @@ export class Assignment implements Holder, CommitListener {
     for (const place of places) this.#tickets.set(keyOf(place), ticket)
     const found = this.#run.withRetries(async () => {
       const { topics, checkpoints } = this.#run
+      await this.#run.topology.checkCurrent(places)
       // Another instance can have discovered a new partition first.
-      if (!places.every((place) => topics.knows(place))) await topics.check()
+      if (!places.every((place) => topics.knows(place)) && (await topics.check()))
+        this.#run.tasks.tick()
       const positions = await checkpoints.positions(() => this.membership.member.committed(places))
       for (const { metadata } of positions) this.#run.tasks.learn(progressIn(metadata))
       return positions
@@ -176,6 +179,11 @@ export class Assignment implements Holder, CommitListener {
     const isOld = this.#run.cluster.clock.nowMs() - reachedMs > (await topic.copyAgeMsMax())
     // A topic that once had retention lacks rows that were never deleted.
     return isOld && (await topic.start()) === 0
+  }
+
+  onPartitions(): void {
+    this.#run.tasks.tick()
+    this.membership.member.onPartitions()
   }
 
   onClaimed(place: TopicPartition): void {

@@ -28,6 +28,8 @@ export interface FetchListener {
   onFetched(): void
   /** Called if another instance has processed a partition that this one still has open. */
   onOvertaken(): void
+  /** Called if an input topic has gained partitions. */
+  onPartitions(): void
 }
 
 export class Fetcher {
@@ -85,6 +87,10 @@ export class Fetcher {
     this.#listener.onFetched()
     if (this.#resets.size > 0) await this.#run.withRetries(() => this.#checkResets())
     await this.#run.withRetries(() => topics.facts.prepare(fetched))
+    // Reports move the clock, which must not pass the records of a partition that was just added.
+    const hasReports = fetched.some((batches) => this.#inputOf(batches)?.buffer !== undefined)
+    if (hasReports && (await this.#run.withRetries(() => topics.checkGrowth())))
+      this.#listener.onPartitions()
     await tasks.prepare(fetched)
     for (const batches of fetched) {
       const input = this.#inputOf(batches)

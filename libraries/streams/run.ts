@@ -15,7 +15,6 @@ import { Assignment } from './assignment.ts'
 import { Checkpoints } from './checkpoints.ts'
 import { isUnknownTopic, missingInput, withExplanation } from './error-messages.ts'
 import type { Definition } from './graph/definition.ts'
-import { awaitHandover } from './handover.ts'
 import { AppMetrics, familiesOf } from './metrics.ts'
 import { committedPositions } from './predecessors.ts'
 import {
@@ -133,7 +132,7 @@ export class Run implements RunContext {
 
   /** Checks and creates the topics. It may be repeated after an error. */
   async prepare(): Promise<void> {
-    await this.#advised(this.topology.check(this.tasks.waiter, this.checkpoints))
+    await this.#advised(this.topology.check(this.tasks.waiter, this.checkpoints, this.options))
     await this.#advised(this.topics.prepare())
     this.#enter({ name: 'starting' })
   }
@@ -142,7 +141,6 @@ export class Run implements RunContext {
   async start(): Promise<void> {
     const { commits, fetcher, membership } = this.#assignment
     if (this.phase.name === 'created') await this.prepare()
-    await this.withRetries(() => awaitHandover(this))
     await this.#readGlobals()
     await this.withRetries(() => this.#learnKeys())
     if (this.options.isDraining === true) await this.#stopClock()
@@ -275,7 +273,7 @@ export class Run implements RunContext {
   }
 
   async #checkTopics(): Promise<void> {
-    if (await this.topics.check()) this.#assignment.membership.member.onPartitions()
+    if (await this.topics.check()) this.#assignment.onPartitions()
     await this.#learnKeys()
   }
 

@@ -4,6 +4,7 @@ import { bytesOf } from '../../base/byte-text.ts'
 import { TOPIC_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
 import { ZERO_UUID } from '../../base/wire/schema.ts'
 import { topicExists } from '../client/admin/setup.ts'
+import { conflict } from '../client/admin/stream-apps.ts'
 import { CHECKPOINTS, isRepartitionTopic } from '../client/admin/stream-topics.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { hasCode } from '../client/errors.ts'
@@ -20,6 +21,7 @@ import {
   startAtOf,
 } from './graph/definition.ts'
 import { internalTopicsOf } from './graph/topics.ts'
+import { awaitHandover, changedOperators, type HandoverOptions } from './handover.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
 import type { Output, Position, TopicPartition } from './partition.ts'
 import { PLACEMENT_NOTE } from './placed-state.ts'
@@ -36,7 +38,6 @@ import {
   addedFollowersOf,
   checkLeftovers,
   compareTopology,
-  HANDOVER_NOTE,
   missedChanges,
   newNamesOf,
   type OperatorState,
@@ -47,6 +48,8 @@ import {
 } from './topology.ts'
 
 const KEY = 'topology'
+/** Tells the other processes of a release that the members of the group are their own. */
+const HANDOVER_NOTE = 'handover'
 /** The checkpoint topic is described like a store, by which commands find it. */
 const CHECKPOINT_STORE = { form: 'checkpoints', keys: '' }
 /** `odradek streams reset` needs to know the inputs that the application writes itself. */
@@ -79,7 +82,7 @@ export class StoredTopology {
   }
 
   /** The description of the last release that has started, as of the last `refresh`. */
-  get stored(): Topology {
+  get #description(): Topology {
     return JSON.parse(this.#stored.get(KEY) ?? '{}') as Topology
   }
 
@@ -87,11 +90,15 @@ export class StoredTopology {
    * Compares the program with the stored description and state, and writes nothing unless it fits.
    * Call this before the internal topics are created. Throws UserError, KafkaError or ClientError.
    */
-  async check(waiter: SchemaWaiter, checkpoints: Checkpoints): Promise<void> {
+  async check(
+    waiter: SchemaWaiter,
+    checkpoints: Checkpoints,
+    options: HandoverOptions,
+  ): Promise<void> {
     const [cluster, app] = [this.#cluster, this.#app]
     for (const topic of inputsOf(app)) if (!this.#isOwn(topic)) await cluster.refresh(topic)
     await this.refresh()
-    const { stored } = this
+    const stored = this.#description
     const positions = await this.#checkedPositions(stored, checkpoints)
     await this.#checkInternalTopics(stored, positions)
     const topics = stateTopicsOf(app)
@@ -104,12 +111,22 @@ export class StoredTopology {
       exists,
       positions,
     })
-    await checkLeftovers(app, stored, next, {
-      withRecords: (isChosen) => this.#withRecords(positions, isChosen),
-      hasEntries: (changelog) => this.#hasEntries(changelog),
-    })
     const deps = { cluster, waiter, exists: (topic: string) => this.#exists(topic) }
     await checkFunctions(deps, app, positions)
+    const note = JSON.stringify(
+      Object.entries(next).flatMap(([name, one]) => (one.isRemoved ? [] : [name, one.keys])),
+    )
+    const changed = async () => {
+      await this.refresh()
+      const isOwn = this.noteOf(HANDOVER_NOTE) === note
+      return isOwn ? [] : changedOperators(this.#description, next, positions)
+    }
+    await awaitHandover(cluster, app, { ...options, positions, changed })
+    const last = await committedPositions(cluster, app)
+    await checkLeftovers(app, stored, next, {
+      withRecords: (isChosen) => this.#withRecords(last, isChosen),
+      hasEntries: (changelog) => this.#hasEntries(changelog),
+    })
     // A release that writes no checkpoints does not keep these notes true either.
     for (const key of stored[CHECKPOINTS]?.isRemoved ? this.#stored.keys() : [])
       if (key.startsWith(PLACEMENT_NOTE)) this.#notes.set(key, '')
@@ -122,6 +139,8 @@ export class StoredTopology {
       ...(hasState(app) && { [CHECKPOINTS]: CHECKPOINT_STORE }),
     }
     this.#followers = addedFollowersOf(app, next)
+    if (changedOperators(stored, next, positions).length > 0)
+      await this.#write([[HANDOVER_NOTE, note]])
     // Once its topics exist, nothing else tells that an operator is new.
     const added = Object.entries(next).filter(([name, { addedCount }]) => {
       return addedCount !== undefined && addedCount !== stored[name]?.addedCount
@@ -266,6 +285,20 @@ export class StoredTopology {
     throw missedChanges(name, `while a process without it was reading ${topic}-${partition}`)
   }
 
+  /** Throws UserError if a release with other state has started while this process was cut off. */
+  async checkCurrent(assigned: readonly TopicPartition[]): Promise<void> {
+    if (!this.#isConfirmed || assigned.length === 0) return
+    await this.refresh()
+    const inputs = inputsOf(this.#app).map((topic) => ({ topic }))
+    const [own, last] = [this.topology, this.#description]
+    const changed = [...changedOperators(own, last, inputs), ...changedOperators(last, own, inputs)]
+    if (changed.length === 0) return
+    throw conflict(
+      `another version of ${this.#app.name} has started, which adds, removes or moves ` +
+        `${[...new Set(changed)].join(' and ')}; replace this process with that version`,
+    )
+  }
+
   /**
    * Stores the description. Call this once the program has started, so that a failure leaves none.
    */
@@ -307,11 +340,6 @@ export class StoredTopology {
   async note(key: string, value: string): Promise<void> {
     this.#notes.set(key, value)
     if (this.#isConfirmed) await this.#writeNotes()
-  }
-
-  /** Writes a note immediately, although the program has not started yet. */
-  announce(key: string, value: string): Promise<void> {
-    return this.#write([[key, value]])
   }
 
   async refresh(): Promise<void> {

@@ -9,6 +9,8 @@ import type { PlacementDeps } from './placed-state.ts'
 import { ClusterTopics } from './topic-facts.ts'
 import { prepareTopics } from './topic-setup.ts'
 
+const COUNTS_AGE_MS_MAX = 1000
+
 /** Remembers topic IDs, because a name can come to mean another topic. */
 export class TopicIds {
   readonly #cluster: Cluster
@@ -42,12 +44,18 @@ export class TopicWatch {
   readonly #cluster: Cluster
   readonly #app: Definition
   readonly #counts = new Map<string, number>()
+  /** With counts that are no older than any grace, no window closes before an unknown partition. */
+  readonly #countsAgeMsMax: number
+  #countedMs = Number.NEGATIVE_INFINITY
   #firstCounts: ReadonlyMap<string, number> = new Map()
 
   constructor(deps: PlacementDeps) {
     this.#cluster = deps.cluster
     this.#app = deps.app
     this.facts = new ClusterTopics(deps)
+    const timings = deps.app.parts.flatMap(({ nodes }) => nodes.flatMap((one) => one.timing ?? []))
+    const gracesMs = timings.map(({ graceMs = COUNTS_AGE_MS_MAX }) => graceMs)
+    this.#countsAgeMsMax = Math.min(COUNTS_AGE_MS_MAX, ...gracesMs)
   }
 
   /** Checks and creates the topics. Throws UserError, KafkaError or ClientError. */
@@ -66,12 +74,25 @@ export class TopicWatch {
       if (this.#cluster.known(topic) !== undefined) await this.#cluster.refresh(topic)
     }
     await this.#readFacts()
-    for (const topic of inputsOf(this.#app)) {
-      if ((await this.#countOf(topic)) === this.#counts.get(topic)) continue
-      await this.#setUp()
-      return true
-    }
-    return false
+    return this.#checkCounts(inputsOf(this.#app))
+  }
+
+  /** Like `check`, but only counts the partitions of the input, unless it has just done so. */
+  async checkGrowth(): Promise<boolean> {
+    const nowMs = this.#cluster.clock.monotonicMs()
+    if (nowMs - this.#countedMs < this.#countsAgeMsMax) return false
+    const internal = internalTopicsOf(this.#app)
+    const external = inputsOf(this.#app).filter((topic) => !internal.includes(topic))
+    const hasGrown = await this.#checkCounts(external)
+    this.#countedMs = nowMs
+    return hasGrown
+  }
+
+  async #checkCounts(topics: readonly string[]): Promise<boolean> {
+    const counts = await Promise.all(topics.map((topic) => this.#countOf(topic)))
+    if (topics.every((topic, at) => counts[at] === this.#counts.get(topic))) return false
+    await this.#setUp()
+    return true
   }
 
   knows({ topic, partition }: TopicPartition): boolean {

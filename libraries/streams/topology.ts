@@ -44,9 +44,6 @@ export interface OperatorState {
 /** The operators that have state or follow a table, by name. */
 export type Topology = Readonly<Record<string, OperatorState>>
 
-/** Tells the other processes of a release that the members of the group are their own. */
-export const HANDOVER_NOTE = 'handover'
-
 export function topologyTopicOf(app: string): string {
   return changelogOf(app, '__topology')
 }
@@ -246,7 +243,7 @@ function compared(
     )
   }
   if (hasMissed(before) && node.follows !== undefined) {
-    throw missedChanges(name, `since a release of ${app} removed it`)
+    throw missedChanges(name, `since a version of ${app} removed it`)
   }
   if (node.store === undefined || node.pending !== undefined) return []
   const operator = operatorOf(node.store)
@@ -264,7 +261,7 @@ function compared(
         "partitioner 'any' would miss it; keep the keyBy",
     )
   }
-  if (hasMissed(before)) return doubt('has missed records since a release removed it')
+  if (hasMissed(before)) return doubt('has missed records since a version of the program removed it')
   if (own.keys.split(', ').every((topic) => known.includes(topic))) return []
   return doubt(`has state for the keys of ${before.keys}, but now receives those of ${own.keys}`)
 }
@@ -311,7 +308,7 @@ function checkFollowers(
   const { name } = groups.follows!
   const returned = sums.find((one) => one.name! in stored && hasMissed(stored[one.name!]!))
   if (odd === undefined && hasRun && returned !== undefined) {
-    throw missedChanges(name, `for ${returned.name}, since a release removed that aggregation`)
+    throw missedChanges(name, `for ${returned.name}, since that aggregation was removed`)
   }
   if (odd === undefined) return
   throw conflict(

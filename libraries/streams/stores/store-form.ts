@@ -20,6 +20,7 @@ export type StoreForm = Pick<
 >
 
 const HEADER = 'odradek.form'
+export const PENDING_FORM = 'pending records'
 
 /** These strings are stored in changelogs and must not change. */
 export function formOf({ kind, sizeMs, calendar }: StoreForm): string {
@@ -28,7 +29,7 @@ export function formOf({ kind, sizeMs, calendar }: StoreForm): string {
   if (kind === 'sliding') return `sliding windows of ${sizeMs} ms`
   if (kind === 'join') return 'a join buffer'
   if (kind === 'subscriptions') return 'foreign-key subscriptions'
-  if (kind === 'pending') return 'pending records'
+  if (kind === 'pending') return PENDING_FORM
   return kind === 'session' ? 'sessions' : 'a table'
 }
 
