@@ -261,7 +261,8 @@ function compared(
         "partitioner 'any' would miss it; keep the keyBy",
     )
   }
-  if (hasMissed(before)) return doubt('has missed records since a version of the program removed it')
+  if (hasMissed(before))
+    return doubt('has missed records since a version of the program removed it')
   if (own.keys.split(', ').every((topic) => known.includes(topic))) return []
   return doubt(`has state for the keys of ${before.keys}, but now receives those of ${own.keys}`)
 }
