@@ -112,8 +112,8 @@ export async function planAccess(
 export function expectProtected({ opened }: AccessPlan, allowsOpen: boolean | undefined): void {
   if (opened.length === 0 || allowsOpen) return
   throw new UserError(
-    `everyone who reaches this cluster could use ${listed(opened)}, which the source may protect. ` +
-      'Secure this cluster first (docs/operate/security.md), or add --allow-open',
+    `everyone who reaches this cluster could use ${listed(opened)}, which the source may ` +
+      'protect. Secure this cluster first (docs/operate/security.md), or add --allow-open',
   )
 }
 
