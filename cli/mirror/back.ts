@@ -9,7 +9,7 @@ import { applyWholeReset } from '../../libraries/client/admin/offsets.ts'
 import {
   createTopics,
   describeTopic,
-  growTopic,
+  growCopy,
   untilLed,
 } from '../../libraries/client/admin/topics.ts'
 import { ClientError } from '../../libraries/client/errors.ts'
@@ -227,7 +227,7 @@ async function prepareTopics({ source }: Sides, { plan }: BackPlan): Promise<voi
   await forEachConcurrently(plan.topics, CONCURRENT_REQUESTS, async (topic) => {
     const { name, partitionCount: partitions, existingPartitions, settings: configs } = topic
     if (partitions <= existingPartitions) return
-    if (existingPartitions > 0) await growTopic(requests, name, partitions)
+    if (existingPartitions > 0) await growCopy(requests, name, partitions)
     else await createTopics(requests, [{ name, partitions, configs }])
     await untilLed(requests, name, partitions)
   })

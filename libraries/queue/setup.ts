@@ -414,8 +414,11 @@ async function apply(found: Found, plan: GroupPlan, settings: Configs, validateO
       : `the broker rejected the settings of group ${group} (${(error as Error).message}):`
     const isUndeclared = hasCode(error, DENIED) && current.get(SHARE_TOPICS) === ''
     const declaration = isUndeclared ? `, ${SHARE_TOPICS}=${queue}` : ''
+    // Only a broker without `share.topics` may lack dead-letter topics.
     const isOfLetters =
-      plan.deadLetter !== undefined && changes.some(([name]) => name === DEAD_LETTER_TOPIC)
+      (hasCode(error, DENIED) || !current.has(SHARE_TOPICS)) &&
+      plan.deadLetter !== undefined &&
+      changes.some(([name]) => name === DEAD_LETTER_TOPIC)
     throw new UserError(`${text} ${list}${declaration}${isOfLetters ? `; ${OR_DROP}` : ''}`, 1, {
       code: hasCode(error, DENIED) ? 'unauthorized' : 'invalid',
       cause: error,

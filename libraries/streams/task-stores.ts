@@ -291,8 +291,8 @@ function rejectUntimedDeletions(
   const text =
     `table ${store.name} has missed the tombstones of the keys ${keys.join(', ')}` +
     `${more > 0 ? ` and ${more} more` : ''} in ${topic}-${partition}, and its results depend on ` +
-    'when those rows were deleted. Write the tombstones again to keep the rows for the records ' +
-    'that are waiting, or accept the table to delete the rows before those records'
+    'when those rows were deleted. Write the tombstones to that partition again to keep the rows ' +
+    'for the records that are waiting, or accept the table to delete the rows before those records'
   rejectDoubts(app, [{ name: store.name, text }])
 }
 

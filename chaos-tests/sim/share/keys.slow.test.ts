@@ -131,6 +131,15 @@ describe('chaos-tests/sim: the keys of a queue', () => {
     )
   }
 
+  scenario('frees the mark of a key once the letters before its last are gone', async (all, q) => {
+    await addAll(all, q, 'abc')
+    await q.work({}, () => Promise.reject(new Reject('no')))
+    await q.drained()
+    for (const key of 'ba') await all.ask(q.inspect().discard({ key }))
+    const { hasKeys } = await all.ask(marksOf(q).read())
+    assert.deepEqual([hasKeys, (await q.counts()).failed], [false, 1])
+  })
+
   scenario('rejects a plain commit that would erase the marks of keys', async (all, q) => {
     await addAll(all, q, 'aba')
     await q.work({}, () => Promise.reject(new Reject('no')))

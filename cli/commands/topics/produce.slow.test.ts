@@ -137,7 +137,7 @@ describe('cli/commands/topics/produce and consume', () => {
       const tombstones = records.filter((one) => one.key === key && one.value === null)
       assert.deepEqual(tombstones.map((one) => one.partition).sort(), partitions)
     }
-    assert.match((await run('produce people -k joe --tombstone')).err, /no record .*sent 1/s)
+    assert.match((await run('produce people -k joe --tombstone')).err, /no record .*sent 0/s)
   })
 
   it('sends a value that follows a header', async () => {

@@ -127,7 +127,7 @@ async function produce(this: Command, topic: string, named: string | undefined) 
       stopReporting()
     }
     const last = options.header?.at(-1)
-    if (sender.sent === 0 && (options.header?.length ?? 0) > 1) {
+    if (single === undefined && sender.sent === 0 && (options.header?.length ?? 0) > 1) {
       const advice = `if '${last}' is the value, put it before --header`
       throw new UserError(`nothing was sent, because the input is empty; ${advice}`, EXIT.usage)
     }
@@ -141,8 +141,12 @@ async function placed(cluster: Cluster, topic: string, record: ProducerRecord) {
   if (key == null || value !== null || partition !== undefined) return [record]
   const { partitionsWithKey } = await import('../../records/key-partitions.ts')
   const partitions = await partitionsWithKey(cluster, topic, key)
-  if (partitions?.length === 0) printStatus(`no record of ${topic} has this key`)
-  return partitions?.length ? partitions.map((one) => ({ ...record, partition: one })) : [record]
+  // In another partition than its producers', a tombstone would stop the tables of the topic.
+  if (partitions?.length === 0)
+    printStatus(
+      `no record of ${topic} has this key; to send the tombstone anyway, pass --partition`,
+    )
+  return partitions?.map((one) => ({ ...record, partition: one })) ?? [record]
 }
 
 /** Loads the code for schemas, fields and CSV only if the options need it. */

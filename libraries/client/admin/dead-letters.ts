@@ -188,7 +188,7 @@ export class DeadLetters {
     const later = offsets.filter(
       (one) => one >= allOffset && one < endOffset && !except.includes(one),
     )
-    const keyOffset = Math.min(endOffset, ...except.slice(0, 1))
+    const keyOffset = Math.min((later.at(-1) ?? -1) + 1, ...except.slice(0, 1))
     return (before: ReplayProgress) => {
       let progress = before.withAllBelow(
         allOffset,
@@ -204,7 +204,7 @@ export class DeadLetters {
     if (progress.toCommit().committedMetadata.length <= PROGRESS_LENGTH_MAX) return
     const text = progress.hasKeys
       ? `too many keys have been replayed or discarded ahead of the oldest dead letters in ` +
-        `${this.topic}; replay or discard those first`
+        `${this.topic}; replay or discard the remaining ones without a key`
       : `too many dead letters in ${this.topic} cannot be verified or handled to continue`
     throw new UserError(text, 1, { code: 'conflict' })
   }

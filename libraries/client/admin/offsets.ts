@@ -2,6 +2,7 @@
 import { UserError } from '../../../base/errors.ts'
 import {
   NON_EMPTY_GROUP,
+  POLICY_VIOLATION,
   UNKNOWN_MEMBER_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../../base/wire/errors.ts'
@@ -210,6 +211,10 @@ export async function applyReset(
         NON_EMPTY_GROUP,
         `group ${name} has active members; stop them and try again`,
       )
+    }
+    if (code === POLICY_VIOLATION) {
+      const text = `group ${name} has marks of dead letters that were replayed or discarded by key`
+      throw new KafkaError(code, `${text}; replay or discard the remaining ones first`)
     }
     check(code, `failed to reset the offsets of group ${name}`)
     return outcomes

@@ -196,10 +196,27 @@ export async function growTopic(
   validateOnly = false,
   planned: PlannedConfigs = {},
 ): Promise<void> {
+  await addPartitions(requests, name, count, validateOnly, () =>
+    checkCanGrow(requests, name, count, planned),
+  )
+}
+
+/** Works like `growTopic`, for a copy that takes over the partitions of its original. */
+export function growCopy(requests: AdminRequests, name: string, count: number): Promise<void> {
+  return addPartitions(requests, name, count, false, () => checkNoAppIsPinned(requests, name))
+}
+
+async function addPartitions(
+  requests: AdminRequests,
+  name: string,
+  count: number,
+  validateOnly: boolean,
+  checkFirst: () => Promise<void>,
+): Promise<void> {
   const topics = [{ name, count, assignments: null }]
   const body = { topics, timeoutMs: requests.timeoutMs, validateOnly }
   const wasGrown = ((await topicBefore(requests, name))?.partitions.length ?? 0) >= count
-  if (!wasGrown) await checkCanGrow(requests, name, count, planned)
+  if (!wasGrown) await checkFirst()
   return askOnce(
     requests,
     { to: 'controller', api: createPartitions, body },
