@@ -46,6 +46,10 @@ export class KeyRate {
     return this.#steps
   }
 
+  get hasPermit(): boolean {
+    return this.#reserved > 0
+  }
+
   /** When the oldest delivery leaves the window, or Infinity if there is none. */
   get expiryMs(): number {
     return Math.min(firstEndOf(this.#steps), firstEndOf(this.#past))

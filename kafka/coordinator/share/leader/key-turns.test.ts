@@ -114,6 +114,23 @@ describe('coordinator/share/key-turns', () => {
     assert.deepEqual(queue.drain(), range(70_000, 70_002))
   })
 
+  it('does not stall after a failover on permits for keys that were far from their turn', () => {
+    const keys = range(1, KEYS_MAX + 10).map(String)
+    const queue = new Queue(keys, 1000, { ...KEYED, keyRateLimit: 1, keyRateIntervalMs: 1e6 })
+    queue.scan()
+    const started: number[] = []
+    for (let round = 0; round < 10; round++) {
+      const taken = queue.take('a', 300, true)
+      started.push(...taken)
+      queue.ack('accept', taken)
+      queue.store()
+    }
+    assert.deepEqual(started, range(0, started.length - 1))
+    queue.failOver()
+    const delayed = keys.length - started.length - queue.drain().length
+    assert.ok(started.length > 0 && delayed <= 2000, `${delayed} keys are delayed`)
+  })
+
   it('stalls visibly at its limit on past starts, until they leave a shortened interval', () => {
     const keys = range(1, 200).map(String)
     const queue = new Queue(keys, 10, { ...KEYED, keyRateLimit: 1, keyRateIntervalMs: 1e6 })

@@ -29,6 +29,11 @@ const OPEN_MAX = 60_000
 const OPEN_FACTOR = 5
 /** Finding the first waiting offset visits one key for each opened record, and these per write. */
 const VISITS_PER_WRITE = 100
+/**
+ * At most this many new keys ask for permits between two writes. The next leader counts a stored
+ * permit as used, so a key that is far from its turn must have none.
+ */
+const ASKING_MAX = 1000
 /** The limit on keys (keyed-backlog.ts) keeps every line far shorter. */
 const LINE_MAX = 2 ** 30
 const NO_RATE = { used: 0, usedUntilMs: 0, reserved: 0 }
@@ -89,7 +94,10 @@ export class KeyTurns {
   /** The line of the keys that have had no turn, and that of the others. The two alternate. */
   readonly #newLine = new BoundedQueue<Key>(LINE_MAX)
   readonly #oldLine = new BoundedQueue<Key>(LINE_MAX)
+  /** The head of the new line: the keys that have returned to it with a permit. */
+  readonly #permitLine = new BoundedQueue<Key>(LINE_MAX)
   #wasNewLast = false
+  #askingCount = 0
   /** The keys that wait for room among the open records, and those that wait until a time. */
   readonly #crowded = new Set<Key>()
   readonly #sleeping = new Map<Key, number>()
@@ -167,7 +175,7 @@ export class KeyTurns {
 
   /** False only if no record can have a turn. */
   get mayHaveTurns(): boolean {
-    return this.#newLine.length + this.#oldLine.length > 0
+    return this.#permitLine.length + this.#newLine.length + this.#oldLine.length > 0
   }
 
   /** True if a key is held back because too many records wait for a retry. */
@@ -299,9 +307,10 @@ export class KeyTurns {
     if (nowMs >= this.#wakeMs) this.#wake(nowMs)
     const opened: number[] = []
     const retried: number[] = []
-    while (opened.length + retried.length < count && this.mayHaveTurns) {
-      const isNew = this.#newLine.length > 0 && (!this.#wasNewLast || this.#oldLine.length === 0)
-      const key = (isNew ? this.#newLine : this.#oldLine).shift()!
+    while (opened.length + retried.length < count) {
+      const line = this.#nextLine()
+      const key = line.shift()
+      if (key === undefined) break
       key.isInLine = false
       if (!this.#mayHaveTurn(key)) {
         this.#review(key)
@@ -316,12 +325,20 @@ export class KeyTurns {
         if (key.isStored || key.length > 0) this.#change(key)
         this.#open(key, offset)
       }
-      this.#wasNewLast = isNew
+      this.#wasNewLast = line !== this.#oldLine
       key.hasHadTurn = true
       this.#review(key)
     }
     this.#visits += opened.length
     return { opened: new Float64Array(opened).sort(), retried: new Float64Array(retried).sort() }
+  }
+
+  /** Returns the line whose turn it is. It is empty only if no key can have a turn now. */
+  #nextLine(): BoundedQueue<Key> {
+    if (this.#wasNewLast && this.#oldLine.length > 0) return this.#oldLine
+    if (this.#permitLine.length > 0) return this.#permitLine
+    const isOpen = this.#newLine.length > 0 && this.#askingCount < ASKING_MAX
+    return isOpen ? this.#newLine : this.#oldLine
   }
 
   /** Called when the turn of some records ends, with their delivery or without one. */
@@ -399,6 +416,7 @@ export class KeyTurns {
   onStored(): void {
     const { ended, rated } = this.#writing
     this.#writing = { ended: [], rated: [] }
+    this.#askingCount = 0
     for (const key of rated) {
       key.rate!.onStored()
       this.#review(key)
@@ -481,6 +499,7 @@ export class KeyTurns {
     else {
       this.#change(key)
       this.needsWrite = true
+      if (!key.hasHadTurn) this.#askingCount++
     }
     return result === 'taken'
   }
@@ -490,7 +509,9 @@ export class KeyTurns {
     if (key.isInLine || key.isForgotten) return
     if (this.#mayHaveTurn(key)) {
       key.isInLine = true
-      ;(key.hasHadTurn ? this.#oldLine : this.#newLine).push(key)
+      if (key.hasHadTurn) this.#oldLine.push(key)
+      else if (key.rate?.hasPermit) this.#permitLine.push(key)
+      else this.#newLine.push(key)
     } else if (!key.hasWaiting && !key.open?.length) {
       key.rate?.expire(this.#clock.nowMs())
       if (!key.rate?.steps.length) return void this.#forget(key)
