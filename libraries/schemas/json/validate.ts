@@ -2,8 +2,7 @@
  * Validates documents against a JSON Schema. The keywords of a subschema are compiled into closures
  * for each kind of value, when the first value of that kind reaches the subschema.
  *
- * If several keywords fail, the last one is reported, with the innermost cause that it has. The
- * problems are worded as in `@cfworker/json-schema` (MIT licence).
+ * If several keywords fail, the last one is reported, with the innermost cause that it has.
  */
 import { isObject, type JsonObject } from '../json-text.ts'
 import { areEqual, codePointsIn, duplicateIn, isMultipleOf, pointerTo } from './comparisons.ts'
@@ -57,7 +56,10 @@ function kindOf(value: unknown): number {
   return value === null ? NULL : Array.isArray(value) ? ARRAY : OBJECT
 }
 
-const FORBIDDEN = 'False boolean schema.'
+const FORBIDDEN = 'the schema allows no value'
+
+const notAllowed = (name: string): string => `the property "${name}" is not allowed`
+const noItemAt = (index: number): string => `no item is allowed at index ${index}`
 
 /** The schema `false` says less than the keyword that contains it, whose `problem` replaces it. */
 const within = (step: Step, cause: Failure, problem: string): Failure =>
@@ -157,15 +159,15 @@ export class Validator {
   #checkOf(node: JsonObject, kind: number): Check | undefined {
     const keywords: Keywords = node
     if (this.#isModern && keywords.$dynamicRef !== undefined) {
-      throw new Error(`Unresolved $dynamicRef "${keywords.$dynamicRef}".`)
+      throw new Error(`the $dynamicRef "${keywords.$dynamicRef}" is not supported`)
     }
     const reference = keyword(keywords.$ref, (ref): Check => {
       const target = this.#targets.get(node)
-      if (target === undefined) throw new Error(`Unresolved $ref "${ref}".`)
+      if (target === undefined) throw new Error(`the $ref "${ref}" cannot be resolved`)
       const rule = this.#ruleOf(target)
       return (value, evaluated) => {
         const failure = rule.check(value, evaluated)
-        return failure === FORBIDDEN ? 'A subschema had errors.' : failure
+        return failure === FORBIDDEN ? 'the referenced schema allows no value' : failure
       }
     })
     if (reference !== undefined && !this.#isModern) return reference
@@ -205,20 +207,20 @@ export class Validator {
     return [
       keyword(keywords.not, (node) => {
         const rule = this.#ruleOf(node)
-        return (value) => (rule.check(value) ? undefined : 'Instance matched "not" schema.')
+        return (value) => (rule.check(value) ? undefined : 'the value matches the schema in "not"')
       }),
       combination(
         keywords.anyOf,
-        (matches) => matches === 0 && 'Instance does not match any subschemas.',
+        (matches) => matches === 0 && 'the value matches no schema in "anyOf"',
       ),
       combination(
         keywords.allOf,
-        (matches, all) => matches < all && 'Instance does not match every subschema.',
+        (matches, all) => matches < all && 'a schema in "allOf" allows no value',
       ),
       combination(
         keywords.oneOf,
         (matches) =>
-          matches !== 1 && `Instance does not match exactly one subschema (${matches} matches).`,
+          matches !== 1 && `the value matches ${matches} schemas in "oneOf" instead of one`,
       ),
       keyword(keywords.if, (node) => {
         const condition = this.#ruleOf(node)
@@ -230,7 +232,7 @@ export class Validator {
           const isMet = condition.attempt(value, evaluated) === undefined
           const failure = (isMet ? rules.met : rules.unmet).attempt(value, evaluated)
           if (failure !== FORBIDDEN) return failure
-          return `Instance does not match "${isMet ? 'then' : 'else'}" schema.`
+          return `the schema in "${isMet ? 'then' : 'else'}" allows no value`
         }
       }),
     ]
@@ -241,11 +243,11 @@ export class Validator {
     const asWhole = inTurn<JsonObject>([
       keyword(keywords.minProperties, (min) => (value) => {
         if (!(Object.keys(value).length < min)) return undefined
-        return `Instance does not have at least ${min} properties.`
+        return `the object has fewer than ${min} properties`
       }),
       keyword(keywords.maxProperties, (max) => (value) => {
         if (!(Object.keys(value).length > max)) return undefined
-        return `Instance has more than ${max} properties.`
+        return `the object has more than ${max} properties`
       }),
       keyword(keywords.propertyNames, (node) => {
         const rule = this.#ruleOf(node)
@@ -253,8 +255,7 @@ export class Validator {
           let failure: Failure | undefined
           for (const name in value) {
             const cause = rule.check(name)
-            if (cause)
-              failure = within(name, cause, `Property name "${name}" does not match schema.`)
+            if (cause) failure = within(name, cause, notAllowed(name))
           }
           return failure
         }
@@ -277,6 +278,7 @@ export class Validator {
       let failed: Member | undefined
       let cause: Failure | undefined
       let expected = declared.first
+      let nested: Member[] | undefined
       for (const name in value) {
         // biome-ignore lint/suspicious/noPrototypeBuiltins: Only this form is free in a for-in.
         if (!Object.prototype.hasOwnProperty.call(value, name)) continue
@@ -285,17 +287,32 @@ export class Validator {
         if (member === undefined) continue
         expected = member.next
         if (member.isRequired) requiredLeft--
+        const item = value[name]
+        // In a recursive union, every branch would descend before its discriminator rules it out.
+        if (typeof item === 'object' && item !== null) {
+          nested ??= []
+          nested.push(member)
+          continue
+        }
         if (failed !== undefined && failed.index < member.index) continue
-        const failure = member.rule?.check(value[name])
+        const failure = member.rule?.check(item)
         if (failure === undefined) continue
         if (!this.#isExplaining) return failure
         failed = member
         cause = failure
       }
       if (requiredLeft > 0 && !this.#isExplaining) return FORBIDDEN
+      for (const member of nested === undefined ? NO_MEMBERS : inSchemaOrder(nested)) {
+        if (failed !== undefined && failed.index < member.index) break
+        const failure = member.rule?.check(value[member.name])
+        if (failure === undefined) continue
+        if (!this.#isExplaining) return failure
+        failed = member
+        cause = failure
+      }
       if (evaluated !== undefined) declared.mark(value, failed, evaluated)
       if (failed !== undefined) {
-        return within(failed.name, cause!, `Property "${failed.name}" does not match schema.`)
+        return within(failed.name, cause!, notAllowed(failed.name))
       }
       const failure = (hasOthers ? others?.(value, evaluated) : undefined) ?? whole
       if (failure !== undefined || requiredLeft === 0) return failure
@@ -310,7 +327,7 @@ export class Validator {
         return (value) => {
           const missing = has(value, name) ? needed.findLast((one) => !has(value, one)) : undefined
           if (missing === undefined) return undefined
-          return `Instance has "${name}" but does not have "${missing}".`
+          return `the property "${name}" also requires "${missing}"`
         }
       }
       const rule = this.#ruleOf(needed as JsonNode)
@@ -318,7 +335,7 @@ export class Validator {
         if (!has(value, name)) return undefined
         const failure = rule.attempt(value, isEvaluating ? evaluated : undefined)
         if (failure !== FORBIDDEN) return failure
-        return `Instance has "${name}" but does not match dependant schema.`
+        return notAllowed(name)
       }
     })
     return inTurn(checks)
@@ -334,7 +351,6 @@ export class Validator {
     const each = (
       node: JsonNode,
       applies: ((name: string, evaluated: Evaluated) => boolean) | undefined,
-      problem: string,
     ): Check<JsonObject> => {
       const rule = this.#ruleOf(node)
       return (value, evaluated) => {
@@ -343,18 +359,14 @@ export class Validator {
           if (applies?.(name, evaluated) === false) continue
           const cause = rule.check(value[name])
           if (cause === undefined) evaluated?.add(name)
-          else failure = within(name, cause, `Property "${name}" ${problem} schema.`)
+          else failure = within(name, cause, notAllowed(name))
         }
         return failure
       }
     }
     const matching = inTurn(
       patterns.map(({ source, pattern }) =>
-        each(
-          patternProperties[source]!,
-          (name) => pattern.test(name),
-          `matches pattern "${source}" but does not match associated`,
-        ),
+        each(patternProperties[source]!, (name) => pattern.test(name)),
       ),
     )
     const isAdditional = (name: string) =>
@@ -362,14 +374,10 @@ export class Validator {
       !patterns.some(({ pattern }) => pattern.test(name))
     const rest =
       keyword(additionalProperties, (node) =>
-        each(
-          node,
-          declared.isEmpty && matching === undefined ? undefined : isAdditional,
-          'does not match additional properties',
-        ),
+        each(node, declared.isEmpty && matching === undefined ? undefined : isAdditional),
       ) ??
       keyword(this.#isModern ? unevaluatedProperties : undefined, (node) =>
-        each(node, (name, done) => !done!.has(name), 'does not match unevaluated properties'),
+        each(node, (name, done) => !done!.has(name)),
       )
     if (matching === undefined) return rest
     return (value, evaluated) => matching(value, evaluated) ?? rest?.(value, evaluated)
@@ -379,17 +387,17 @@ export class Validator {
     const items = this.#itemsCheck(keywords)
     const contains = keyword(keywords.contains, (node) => this.#containsCheck(node, keywords))
     const rest = keyword(this.#isModern ? keywords.unevaluatedItems : undefined, (node) =>
-      itemsFrom(this.#ruleOf(node), 0, 'unevaluated items', true),
+      itemsFrom(this.#ruleOf(node), 0, true),
     )
     return inTurn<unknown[]>([
       keyword(keywords.maxItems, (max) => (value) => {
         return value.length > max
-          ? `Array has too many items (${value.length} > ${max}).`
+          ? `the array has ${value.length} items, but the maximum is ${max}`
           : undefined
       }),
       keyword(keywords.minItems, (min) => (value) => {
         return value.length < min
-          ? `Array has too few items (${value.length} < ${min}).`
+          ? `the array has ${value.length} items, but the minimum is ${min}`
           : undefined
       }),
       rest === undefined
@@ -402,7 +410,7 @@ export class Validator {
       Boolean(keywords.uniqueItems) &&
         ((value) => {
           const pair = duplicateIn(value)
-          return pair && `Duplicate items at indexes ${pair[0]} and ${pair[1]}.`
+          return pair && `the items ${pair[0]} and ${pair[1]} are equal`
         }),
     ])
   }
@@ -420,9 +428,7 @@ export class Validator {
     const rest =
       this.#isModern || !Array.isArray(items)
         ? undefined
-        : keyword(additionalItems, (node) =>
-            itemsFrom(this.#ruleOf(node), items.length, 'additional items', false),
-          )
+        : keyword(additionalItems, (node) => itemsFrom(this.#ruleOf(node), items.length, false))
     return (value, evaluated) => {
       let failure: Failure | undefined
       let at = 0
@@ -431,7 +437,7 @@ export class Validator {
           const cause = (rule ?? rules![at]!).check(value.at(at))
           evaluated?.add(at)
           if (cause === undefined) continue
-          failure = within(at, cause, 'Items did not match schema.')
+          failure = within(at, cause, noItemAt(at))
           break
         }
       }
@@ -441,24 +447,17 @@ export class Validator {
 
   #containsCheck(node: JsonNode, keywords: Keywords): Check<unknown[]> {
     const rule = this.#ruleOf(node)
-    const { minContains: min, maxContains: max } = this.#isModern ? keywords : ({} as Keywords)
+    const { minContains: min = 1, maxContains: max } = this.#isModern ? keywords : ({} as Keywords)
     return (value, evaluated) => {
-      if (min === undefined && value.length === 0) {
-        return 'Array is empty. It must contain at least one item matching the schema.'
-      }
-      if (value.length < min!) {
-        return `Array has less items (${value.length}) than minContains (${min}).`
-      }
       let count = 0
       for (const [at, item] of value.entries()) {
         if (rule.check(item) !== undefined) continue
         evaluated?.add(at)
         count++
       }
-      if (min === undefined && count === 0) return 'Array does not contain item matching schema.'
-      const [what, found] = ['items matching schema.', `${count} items were found.`]
-      if (count < min!) return `Array must contain at least ${min} ${what} Only ${found}`
-      return count > max! ? `Array may contain at most ${max} ${what} ${found}` : undefined
+      const found = `${count} items match the schema in "contains"`
+      if (count < min) return `${found}, but the minimum is ${min}`
+      return count > max! ? `${found}, but the maximum is ${max}` : undefined
     }
   }
 }
@@ -471,6 +470,15 @@ interface Member {
   readonly isRequired: boolean
   /** Most documents have their properties in the order of the schema, which spares the lookup. */
   next: Member | undefined
+}
+
+const NO_MEMBERS: readonly Member[] = []
+
+function inSchemaOrder(members: Member[]): Member[] {
+  for (let at = 1; at < members.length; at++)
+    if (members[at]!.index < members[at - 1]!.index)
+      return members.sort((a, b) => a.index - b.index)
+  return members
 }
 
 class Members {
@@ -498,7 +506,7 @@ class Members {
 
   missingIn(value: JsonObject): string {
     const name = this.#required.findLast((one) => !has(value, one))
-    return `Instance does not have required property "${name}".`
+    return `the required property "${name}" is missing`
   }
 
   /** Adds the properties that come before the one that has failed. */
@@ -510,14 +518,14 @@ class Members {
   }
 }
 
-function itemsFrom(rule: Rule, start: number, name: string, isRest: boolean): Check<unknown[]> {
+function itemsFrom(rule: Rule, start: number, isRest: boolean): Check<unknown[]> {
   return (value, evaluated) => {
     let failure: Failure | undefined
     for (let at = start; at < value.length; at++) {
       if (isRest && evaluated!.has(at)) continue
       const cause = rule.check(value[at])
       evaluated?.add(at)
-      if (cause !== undefined) failure = within(at, cause, `Items did not match ${name} schema.`)
+      if (cause !== undefined) failure = within(at, cause, noItemAt(at))
     }
     return failure
   }
@@ -528,7 +536,7 @@ function valueChecks(keywords: Keywords, kind: number): (Check<unknown> | undefi
   const among = (values: readonly unknown[], describe: () => string): Check<unknown> => {
     let problem: string | undefined
     const fail = () => {
-      problem ??= `Instance does not match ${describe()}.`
+      problem ??= `the value must be ${describe()}`
       return problem
     }
     if (kind >= ARRAY)
@@ -542,12 +550,12 @@ function valueChecks(keywords: Keywords, kind: number): (Check<unknown> | undefi
       const isInteger = kind === INTEGER || (kind === INFINITE && type === 'integer')
       if (types.includes(TYPE_NAMES[kind]!) || (isInteger && types.includes('integer')))
         return undefined
-      const expected = types.join('", "')
-      const problem = `Instance type "${TYPE_NAMES[kind]}" is invalid. Expected "${expected}".`
+      const expected = types.join(' or ')
+      const problem = `the value has the type ${TYPE_NAMES[kind]} instead of ${expected}`
       return () => problem
     }),
     keyword(keywords.const, (one) => among([one], () => JSON.stringify(one))),
-    keyword(keywords.enum, (all) => among(all, () => `any of ${JSON.stringify(all)}`)),
+    keyword(keywords.enum, (all) => among(all, () => `one of ${JSON.stringify(all)}`)),
   ]
 }
 
@@ -558,7 +566,7 @@ function numberCheck(keywords: Keywords): Check<number> | undefined {
     isBroken: (value: number, bound: number) => boolean,
   ) =>
     keyword(bound, (one): Check<number> => {
-      return (value) => (isBroken(value, one) ? `${value} is ${relation} ${one}.` : undefined)
+      return (value) => (isBroken(value, one) ? `${value} is ${relation} ${one}` : undefined)
     })
   return inTurn([
     limit(keywords.minimum, 'less than', (value, min) => value < min),
@@ -574,15 +582,19 @@ function stringCheck(keywords: Keywords): Check<string> | undefined {
   return inTurn<string>([
     keyword(keywords.minLength, (min) => (value) => {
       const length = value.length >= 2 * min ? min : codePointsIn(value)
-      return length < min ? `String is too short (${length} < ${min}).` : undefined
+      return length < min
+        ? `the string has ${length} characters, but the minimum is ${min}`
+        : undefined
     }),
     keyword(keywords.maxLength, (max) => (value) => {
       const length = value.length <= max ? max : codePointsIn(value)
-      return length > max ? `String is too long (${length} > ${max}).` : undefined
+      return length > max
+        ? `the string has ${length} characters, but the maximum is ${max}`
+        : undefined
     }),
     keyword(keywords.pattern, (source) => {
       const pattern = new RegExp(source, 'u')
-      return (value) => (pattern.test(value) ? undefined : 'String does not match pattern.')
+      return (value) => (pattern.test(value) ? undefined : `the string does not match /${source}/`)
     }),
   ])
 }

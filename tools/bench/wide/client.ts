@@ -49,9 +49,8 @@ export const clientRows: Rows = async function* ({ target, isShort }) {
   const properties = { 'group.initial.rebalance.delay.ms': '0' }
   const server = await startServer({ ...target.options, properties })
   stack.defer(() => server.kill().then(() => server.remove()))
-  const client = stack.use(
-    await connect({ brokers: server.bootstrap, handleSignals: false, log: () => {} }),
-  )
+  const access = { brokers: server.bootstrap, handleSignals: false, log: () => {} }
+  const client = stack.use(await connect(access))
   const common = { clientId: 'peer', bootstrapBrokers: [server.bootstrap] }
   const producer = new peer.Producer({
     ...common,
@@ -112,8 +111,10 @@ export const clientRows: Rows = async function* ({ target, isShort }) {
       ours: () =>
         handleAll(async (handler) => {
           const options = { group: `group${serial++}` }
-          const consumer = await client.consume(events, options, (one) => handler(one.value))
-          leave = () => consumer.close()
+          // The peer's consumer has to connect too.
+          const own = await connect(access)
+          leave = () => own.close()
+          await own.consume(events, options, (one) => handler(one.value))
         }),
       peer: () =>
         handleAll(async (handler) => {
