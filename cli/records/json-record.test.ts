@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 import { UserError } from '../../base/errors.ts'
 import { TextBytes } from '../../base/text-bytes.ts'
-import { jsonLineWriter } from '../../libraries/client/record-json.ts'
+import { jsonLineMeasurer, jsonLineWriter } from '../../libraries/client/record-json.ts'
 import { isFromConsume, recordOfJson } from './json-record.ts'
 
 describe('cli/records/json-record', () => {
@@ -36,6 +36,8 @@ describe('cli/records/json-record', () => {
         assert.equal(String(line), `${JSON.stringify(JSON.parse(String(line)))}\n`)
         assert.ok(isFromConsume(line))
         assert.deepEqual(recordOfJson(line), record)
+        jsonLineMeasurer('t', record.partition)(out, { ...record, offset: 7 })
+        if (!isBase64) assert.equal(out.sizeBytes, line.length)
       }),
     )
   })

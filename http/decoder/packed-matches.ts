@@ -4,7 +4,7 @@
  */
 import { TextBytes } from '../../base/text-bytes.ts'
 import type { LogRecord } from '../../base/wire/batch/records.ts'
-import { jsonLineWriter } from '../../libraries/client/record-json.ts'
+import { jsonLineMeasurer, jsonLineWriter } from '../../libraries/client/record-json.ts'
 import type { Job, JobResult, Match, PackedMatches } from './jobs.ts'
 
 /** The offset, the timestamp, the size, the bytes that `lines` holds of it, and `Scanned`. */
@@ -19,7 +19,10 @@ export class MatchPacker {
 
   /** Only the size of a longer line is kept. */
   constructor({ topic, partition }: Job, lineBytesMax: number) {
-    this.#write = jsonLineWriter(topic, partition, false)
+    this.#write =
+      lineBytesMax === 0
+        ? jsonLineMeasurer(topic, partition)
+        : jsonLineWriter(topic, partition, false)
     this.#lineBytesMax = lineBytesMax
   }
 

@@ -12,9 +12,25 @@ const ESCAPE_BYTES_MAX = 6
 const CONTROL_ESCAPES = Array.from({ length: 0x20 }, (_, code) =>
   Array.from(JSON.stringify(String.fromCharCode(code)).slice(1, -1), (one) => one.charCodeAt(0)),
 )
+/** The size of each byte in a JSON string. */
+const WRITTEN_BYTES = Uint8Array.from({ length: 256 }, (_, code) =>
+  code < 0x80 ? JSON.stringify(String.fromCharCode(code)).length - 2 : 1,
+)
+
+/** Returns false, and writes nothing, if the bytes need base64. */
+type StringWriter = (out: TextBytes, text: Buffer) => boolean
 
 /** Returns a function that writes a record of this partition as one line. */
 export function jsonLineWriter(topic: string, partition: number, isAllBase64: boolean) {
+  return lineWriter(topic, partition, isAllBase64 ? () => false : writeString)
+}
+
+/** Like `jsonLineWriter`, but faster, because only the size of what it writes is meaningful. */
+export function jsonLineMeasurer(topic: string, partition: number) {
+  return lineWriter(topic, partition, skipString)
+}
+
+function lineWriter(topic: string, partition: number, write: StringWriter) {
   const start = Buffer.from(`{"topic":${JSON.stringify(topic)},"partition":${partition},"offset":`)
   return (out: TextBytes, { offset, timestampMs, key, value, headers }: LogRecord): void => {
     out.bytes(start)
@@ -22,25 +38,38 @@ export function jsonLineWriter(topic: string, partition: number, isAllBase64: bo
     out.text(',"timestamp":')
     out.integer(timestampMs)
     out.text(',"key":')
-    writeField(out, key, isAllBase64, ',"keyEncoding":"base64"')
+    writeField(out, key, write, ',"keyEncoding":"base64"')
     out.text(',"value":')
-    writeField(out, value, isAllBase64, ',"valueEncoding":"base64"')
+    writeField(out, value, write, ',"valueEncoding":"base64"')
     out.text(',"headers":[')
     for (let at = 0; at < headers.length; at++) {
       out.text(`${at === 0 ? '' : ','}[${JSON.stringify(headers[at]!.key)},`)
-      writeField(out, headers[at]!.value, isAllBase64, ',"base64"')
+      writeField(out, headers[at]!.value, write, ',"base64"')
       out.text(']')
     }
     out.text(']}\n')
   }
 }
 
-function writeField(out: TextBytes, bytes: Buffer | null, isBase64: boolean, mark: string): void {
+function writeField(out: TextBytes, bytes: Buffer | null, write: StringWriter, mark: string): void {
   if (bytes === null) out.text('null')
-  else if (isBase64 || !writeString(out, bytes)) out.text(`"${bytes.toString('base64')}"${mark}`)
+  else if (!write(out, bytes)) out.text(`"${bytes.toString('base64')}"${mark}`)
 }
 
-/** Writes what `JSON.stringify` would. Returns false, and writes nothing, unless it is UTF-8. */
+function skipString(out: TextBytes, text: Buffer): boolean {
+  let sizeBytes = 2
+  let bits = 0
+  for (let at = 0, end = text.length; at < end; at++) {
+    sizeBytes += WRITTEN_BYTES[text[at]!]!
+    bits |= text[at]!
+  }
+  if (bits >= 0x80 && !isUtf8(text)) return false
+  out.reserve(sizeBytes)
+  out.sizeBytes += sizeBytes
+  return true
+}
+
+/** Writes what `JSON.stringify` would. */
 function writeString(out: TextBytes, text: Buffer): boolean {
   const start = out.sizeBytes
   let isChecked = false
