@@ -13,7 +13,6 @@ describe('topic alter on a terminal', function () {
   this.timeout(60_000)
   for (const [flags, asks] of [
     ['', true],
-    ['--ask', true],
     ['--yes', false],
   ] as const) {
     it(`${asks ? 'asks' : 'does not ask'} with ${flags || 'no flag'}`, async function () {

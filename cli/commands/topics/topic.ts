@@ -1,6 +1,6 @@
 /** odradek topic list|create|describe|alter|delete */
 
-import { type Command, Option } from 'commander'
+import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import { alterConfigs, readConfigs } from '../../../libraries/client/admin/configs.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
@@ -188,7 +188,6 @@ function addAlter(topic: Command): void {
     .option('-c, --config <key=value...>', 'Topic settings to add or change')
     .option('-d, --delete-config <key...>', 'Topic settings to reset to their defaults')
     .option('--yes', 'Do not ask for confirmation if the change deletes records')
-    .addOption(new Option('--ask', 'Ask for confirmation, which is the default').hideHelp())
     .action(
       (
         name: string,
