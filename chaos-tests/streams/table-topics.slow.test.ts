@@ -83,10 +83,7 @@ describe('a table whose tombstones were compacted while it was stopped', () => {
           const stopped = site.launch(name, billing).then((run) => run.finished)
           const message = stopped.then(() => 'closed', String)
           await site.runFor(10_000)
-          assert.match(
-            await Promise.race([message, 'running']),
-            /keys erased.*accept: \['items'\]/,
-          )
+          assert.match(await Promise.race([message, 'running']), /keys erased.*accept: \['items'\]/)
           await site.all.ask(site.running.get(name)!.end())
           site.running.delete(name)
         }
