@@ -297,12 +297,11 @@ function rejectUntimedDeletions(
 }
 
 /** Describes a store that has every key for which a topic has a record, even a tombstone. */
-function allKeysSourceOf(source: StoreSource): StoreSource {
-  const keys = lastKeysSourceOf(source)
-  const rewrite: StoreSource['rewrite'] = async (record) => {
-    return { ...(await keys.rewrite!(record)), value: Buffer.alloc(0) }
+function allKeysSourceOf({ name, changelog, rewrite }: StoreSource): StoreSource {
+  const withoutValue: StoreSource['rewrite'] = async (record) => {
+    return { ...(rewrite ? await rewrite(record) : record), value: Buffer.alloc(0) }
   }
-  return { ...keys, name: `${source.name}+all`, rewrite }
+  return { name: `${name}+all`, changelog, isRebuilt: true, rewrite: withoutValue }
 }
 
 /** Restores a table from its changelog, and finds the rows whose keys `source` lacks. */

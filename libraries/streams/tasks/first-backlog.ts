@@ -3,6 +3,7 @@
  * table may be an export that applies to earlier times too, or the key may really have had no row.
  * Both give the same input, so the program must declare which it is.
  */
+import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import { UserError } from '../../../base/errors.ts'
 import { durationText } from '../../../base/units.ts'
 import { memoized, reachable, tablesOf } from '../graph/dataflow.ts'
@@ -15,6 +16,8 @@ import { JUMP_MS } from '../time/partition-clock.ts'
 import type { EventMs } from '../time/stamp.ts'
 
 const NO_VALUE = Buffer.alloc(0)
+/** The prefixes of the keys in `LoadedStore.lastKeys`. */
+const [ROW, TOMBSTONE] = ['r', 't']
 
 /** Returns the tables that a table's rows come from, if they leave their earlier rows open. */
 function undeclaredBefore(table: Node): Node[] {
@@ -31,16 +34,17 @@ export function needsLastKeys({ parts }: Definition, table: Node, position: Posi
   return lookups.flatMap(tablesOf).flatMap(undeclaredBefore).includes(table)
 }
 
-/** Describes a store that has the keys and timestamps of a table's topic. */
+/** Describes a store that has the time of each key's last row, and of its last tombstone. */
 export function lastKeysSourceOf({ name, changelog, rewrite }: StoreSource): StoreSource {
   return {
     name: `${name}+last`,
     changelog,
     isRebuilt: true,
-    rewrite: async (record) => ({
-      ...(rewrite ? await rewrite(record) : record),
-      value: record.value && NO_VALUE,
-    }),
+    async rewrite(given) {
+      const record = rewrite ? await rewrite(given) : given
+      const prefix = record.value === null ? TOMBSTONE : ROW
+      return { ...record, key: record.key && bytesOf(prefix + textOf(record.key)), value: NO_VALUE }
+    },
   }
 }
 
@@ -78,8 +82,10 @@ export class FirstBacklog {
       row !== undefined && row.timestampMs > timestampMs + JUMP_MS
     for (const table of this.#sourcesOf(lookedUp)) {
       const { name, key: codec } = table.store!
-      const last = this.#lastKeys.get(table)?.get(keyTextOf(codec, key))
-      if (!isNewer(last)) continue
+      const [keys, keyText] = [this.#lastKeys.get(table), keyTextOf(codec, key)]
+      const last = keys?.get(ROW + keyText)
+      // A topic that has a tombstone of the key is its history, in which it lacked a row at times.
+      if (!isNewer(last) || keys!.get(TOMBSTONE + keyText) !== undefined) continue
       const row = this.#rowOf(table, key)
       if (row.value !== undefined && !isNewer(row)) continue
       throw new UserError(
