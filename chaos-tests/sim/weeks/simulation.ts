@@ -10,6 +10,8 @@ import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
 import type { NewRecord } from '../../../base/wire/batch/records.ts'
 import { adminOf } from '../../../libraries/client/admin/admin.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import { growCopy } from '../../../libraries/client/admin/topics.ts'
 import type { Admin } from '../../../libraries/client/admin/types.ts'
 import { Operated } from '../scenarios/operated-cluster.ts'
 import { catchUp, readToEnd } from './group-reader.ts'
@@ -120,7 +122,9 @@ class Weeks {
   async #growAndWrite(topic: Topic): Promise<void> {
     const [all, random] = [this.#all, this.#random]
     if (random.chance(0.1)) {
-      await this.#administer((admin) => admin.createPartitions(topic.name, ++topic.partitions))
+      // Kafka's tools grow a compacted topic too, which our admin client rejects.
+      const count = ++topic.partitions
+      await all.withClient((client) => growCopy(remoteRequests(client), topic.name, count))
       topic.sent.push([])
       topic.received.push([])
     }

@@ -29,6 +29,9 @@ const RUN_QUERY = `require(process.argv[2]).DuckDBConnection.create()
   .then((connection) => connection.runAndReadAll(process.argv[3]))
   .then((result) => result.getRows().forEach(([first]) => console.log(String(first))))`
 
+/** Bash reads `.bashrc` if its input is a socket, which would add the same time to both sides. */
+const BASH_FLAGS = ['--norc', '-o', 'pipefail', '-c']
+
 const orderAt = (index: number) => ({
   id: `order-${index}`,
   customer: (31 * index) % 5003,
@@ -68,7 +71,7 @@ async function startRig({ target }: BenchmarkContext) {
   }
   const node = `'${process.execPath}'`
   const run = async (script: string) =>
-    (await promisify(execFile)('bash', ['-o', 'pipefail', '-c', script], { cwd, env })).stdout
+    (await promisify(execFile)('bash', [...BASH_FLAGS, script], { cwd, env })).stdout
   return {
     node,
     odradek: `${node} package/cli/bin.cjs`,
