@@ -318,7 +318,7 @@ function partOf(
 
 type ReadField = ReadPart['read']
 
-/** Of a value that is not a message, the last occurrence applies. */
+/** The last occurrence of a field applies, unless its value is a message. */
 const lastReader =
   (head: number, convert: Convert, absent: ReadField): ReadField =>
   (input, depth, frame, data) => {

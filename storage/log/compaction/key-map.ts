@@ -93,7 +93,7 @@ export class KeyMap {
   #settle(): boolean {
     const count = this.#pendingCount
     this.#pendingCount = 0
-    // These reads do not depend on each other, so the processor waits for all of them at once.
+    // These reads do not depend on each other, so the processor overlaps them.
     for (let entry = 0; entry < count; entry++) {
       const at = (this.#digests[entry * DIGEST_WORDS]! & this.#mask) * SLOT_WORDS
       this.#fetched[entry] = this.#words[at]! ^ this.#words[at + SLOT_WORDS - 1]!
