@@ -138,7 +138,11 @@ describe('proto/bulk-sockets', () => {
     }))
 
   it('closes a connection whose peer keeps sending and never reads', async () => {
-    const serving = await newRpc().serve({ host, port: 0 }, echo)
+    const closed = Promise.withResolvers<RpcError | undefined>()
+    const serving = await newRpc().serve(
+      { host, port: 0 },
+      { ...echo, onStream: (...args) => ({ ...echo.onStream(...args), onClose: closed.resolve }) },
+    )
     const socket = connect(serving.port, host).on('error', () => {})
     const frameOf = (type: number, payload: string) => {
       const header = Buffer.from([0, 0, 0, 5 + payload.length, type, 0, 0, 0, 1])
@@ -146,13 +150,11 @@ describe('proto/bulk-sockets', () => {
     }
     socket.pause().write(Buffer.concat([Buffer.from('ODRADEK/1 P'), frameOf(2, 'test/stream')]))
     const messages = Buffer.concat(Array(1000).fill(frameOf(3, 'x'.repeat(240))))
-    let sentBytes = 0
-    for (; !socket.destroyed && sentBytes < 100e6; sentBytes += messages.length) {
-      await new Promise((resolve) => socket.write(messages, resolve))
-    }
+    for (let sentBytes = 0; sentBytes < 100e6; sentBytes += messages.length) socket.write(messages)
+    const error = await closed.promise
     socket.destroy()
     await serving.close()
-    assert.ok(sentBytes < 100e6)
+    assert.match(String(error), /the peer does not read/)
   })
 
   it('finds the same frames however the bytes are split', () => {

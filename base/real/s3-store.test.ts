@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { inspect } from 'node:util'
 import aws4 from 'aws4'
 import type { ObjectStoreError, S3Location } from '../object-store.ts'
+import { skip } from '../testing/skip.ts'
 import { awsOrigin, type Environment } from './aws-service.ts'
 import { S3Store } from './s3-store.ts'
 
@@ -210,9 +211,13 @@ describe('base/real/s3-store', () => {
     assert.match((await failureOf(open().get('key'))).message, /eu-central-1, not eu-west-1/)
   })
 
-  it('fails a put that is confirmed before its body was sent, or gets status 416', async () => {
+  it('fails a put that gets status 416', async () => {
     failWith(416, 'InvalidRange')
     assert.match((await failureOf(open().put('key', Buffer.from('abc')))).message, /HTTP 416/)
+  })
+
+  it('fails a put that is confirmed before its body was sent', async function () {
+    if (process.platform === 'win32') skip(this, 'Windows accepts a write of any size at once')
     server.removeAllListeners('request')
     server.on('request', (request, response) => {
       request.socket.pause()
