@@ -150,15 +150,16 @@ export class Tab {
 
   /** Runs a test and closes the tab. The error of a failure has the text of the page. */
   async run(body: () => Promise<void>): Promise<void> {
-    try {
-      await body()
-    } catch (error) {
-      const text = await this.textOf('dialog[open], .toasts, main')
-      await this.page.context().close()
-      const shown = `${text.slice(0, 1200)}\n…\n${text.slice(1200).slice(-800)}`
-      throw new Error(`The page shows:\n${shown}`, { cause: error })
-    }
+    await body().catch((error: unknown) => this.fail(error))
     await this.close()
+  }
+
+  /** Closes the tab, and throws an error that adds the page's text to `cause`. */
+  async fail(cause: unknown): Promise<never> {
+    const text = await this.textOf('dialog[open], .toasts, main')
+    await this.page.context().close()
+    const shown = `${text.slice(0, 1200)}\n…\n${text.slice(1200).slice(-800)}`
+    throw new Error(`The page shows:\n${shown}`, { cause })
   }
 
   /** Closes the tab, and fails if anything unexpected has happened in it. */
