@@ -11,7 +11,9 @@ export const previousProgram = (): Promise<string> => prepareRelease(COMMIT)
 
 export const UPGRADE: Stage = {
   async prepare(site, monitoring) {
-    const client = await startNodes(site, { program: [await previousProgram()] })
+    // The manual of 0.7.0 has this line, as that release creates topics with one replica.
+    const settings = ['default.replication.factor=3']
+    const client = await startNodes(site, { program: [await previousProgram()], settings })
     await startTraffic(client)
     await leaveStaleGroup(site, client, 'retired')
     monitoring.timeoutMs = 480_000
