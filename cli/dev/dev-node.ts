@@ -1,7 +1,7 @@
 /** One node of `odradek dev`: its ports, its configuration file and its process. */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -13,6 +13,7 @@ import { commandOf } from '../../base/shell-command.ts'
 import type { Fault } from '../../http/dev-faults.ts'
 import { PROGRAM } from '../../node/version.ts'
 import { bindError, connectError } from '../client/ports.ts'
+import { keepOutOfGit } from '../commands/security/authority.ts'
 import { printStatus } from '../output.ts'
 import {
   type FaultRequest,
@@ -25,7 +26,7 @@ import { cutsFileOf, splitFlags } from '../server/settings-file.ts'
 import { type DevSecurity, linkSettings, secureSettings, writeSecret } from './dev-security.ts'
 
 /** Names only our own files, because `--data` may name a folder that has others. */
-const GIT_IGNORE = '/.gitignore\n/[0-9]*/\n/node-*.properties\n/node-*.cuts\n/security/\n/store/\n'
+const GIT_IGNORE = ['/[0-9]*/', '/node-*.properties', '/node-*.cuts', '/security/', '/store/']
 
 export interface DevPlan {
   readonly id: number
@@ -186,7 +187,8 @@ export class DevNode {
     this.plan = plan
     this.file = join(root, `node-${plan.id}.properties`)
     mkdirSync(root, { recursive: true })
-    if (!existsSync(join(root, '.gitignore'))) writeFileSync(join(root, '.gitignore'), GIT_IGNORE)
+    if (!existsSync(join(root, '.gitignore'))) keepOutOfGit(root, '/.gitignore')
+    keepOutOfGit(root, ...GIT_IGNORE)
     const shared = splitFlags(settings)
     this.url = `${shared['http.tls'] === 'node' ? 'https' : 'http'}://${HOST}:${plan.httpPort}`
     const text = fileOf(plan, all, shared)

@@ -98,6 +98,17 @@ describe('cli/dev/dev', () => {
     await once(shell, 'exit')
   })
 
+  it('keeps its keys and passwords out of git in a folder that has a .gitignore', () => {
+    const file = join(temporary, '.gitignore')
+    writeFileSync(file, 'node_modules')
+    const args = ['dev', '--secure', '--nodes', '1', '--data', temporary, '--port', String(port)]
+    spawnSync(process.execPath, [PROGRAM, ...args, '--', process.execPath, '--version'])
+    const lines = readFileSync(file, 'utf8').split('\n')
+    for (const line of ['node_modules', '/security/', '/node-*.properties'])
+      assert.ok(lines.includes(line), line)
+    assert.ok(!lines.includes('/.gitignore'))
+  })
+
   it('stops its nodes gracefully on Windows, where a signal would kill them', async () => {
     const args = ['--import', AS_WINDOWS, PROGRAM, 'dev', '--data', temporary, '--nodes', '2']
     const env = { ...process.env, NODE_OPTIONS: `--import ${AS_WINDOWS}` }
