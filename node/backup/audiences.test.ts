@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { loadSettings } from '../../kafka/config/load.ts'
-import { EMPTY_IMAGE } from '../../kafka/metadata/image/image.ts'
+import { type BrokerImage, EMPTY_IMAGE } from '../../kafka/metadata/image/image.ts'
 import { audiencesIn } from './audiences.ts'
 
 describe('node/backup/audiences', () => {
@@ -11,5 +11,18 @@ describe('node/backup/audiences', () => {
     })
     assert.deepEqual(local, ['users', 'local'])
     assert.deepEqual(remote, ['users', 'local', 'anonymous', 'maybe-anonymous'])
+  })
+
+  it('does not take the address at which nodes reach each other for a client listener', () => {
+    const flags = {
+      'node.id': '1',
+      listeners: 'PLAINTEXT://127.0.0.1:9092,CONTROLLER://:9093',
+      'controller.quorum.voters': '1@10.0.0.1:9093',
+    }
+    // A broker registers that address as PLAINTEXT, whichever protocol it has.
+    const endpoints = [{ name: 'CONTROLLER', host: '10.0.0.1', port: 9093, securityProtocol: 0 }]
+    const brokers = new Map([[1, { endpoints } as unknown as BrokerImage]])
+    const audiencesOf = audiencesIn({ ...EMPTY_IMAGE, brokers }, loadSettings({ flags }))
+    assert.deepEqual(audiencesOf('orders'), ['users', 'local'])
   })
 })

@@ -39,7 +39,11 @@ export function audiencesIn(
 }
 
 function admittedBy({ brokers }: MetadataImage, settings: Settings): Audience[] {
-  const endpoints = [...brokers.values()].flatMap((broker) => broker.endpoints)
+  // A broker also registers its controller listener, which serves no client, and as PLAINTEXT.
+  const internal = settings.list('controller.listener.names').map((name) => name.toUpperCase())
+  const endpoints = [...brokers.values()]
+    .flatMap((broker) => broker.endpoints)
+    .filter(({ name }) => !internal.includes(name))
   const own = new Set(settings.clientListeners.map(({ name }) => name))
   const anonymous = [
     ...nodeSecurity(settings).anonymousListeners,
