@@ -40,7 +40,7 @@ async function restrict({ here, cluster, nodes }: SimPair, acls: readonly Acl[])
   await addAcls(here.requests, [aclOf('ANONYMOUS', 'alter', 'cluster'), ...acls])
   const node = nodes[0]!
   cluster.kill(node)
-  node.settings = { 'super.users': 'User:admin' }
+  node.settings = { ...AUTHORIZED, 'super.users': 'User:admin' }
   cluster.start(node)
 }
 
@@ -383,6 +383,46 @@ describe('chaos-tests/mirror: copied permissions', () => {
       [1, 0, 0],
     )
   })
+
+  it('count a topic as opened if an ACL for all users would newly reach anonymous clients', () => {
+    const side = { cluster: { options: {} } } as Side
+    const opened = (acls: Acl[], admitsAnonymous: boolean) => {
+      const closed = { mayBeOpen: false, admitsAnyone: false, admitsAnonymous: false }
+      const to = new AclSet(acls, { ...closed, admitsAnonymous })
+      return openedBy(side, new AclSet(acls, closed), to, ['t']).length === 1
+    }
+    const on = (user: string, operation: 'read' | 'all' | 'describe') =>
+      aclOf(user, operation, 'topic', 't')
+    const deny = denied(on('ANONYMOUS', 'all'))
+    for (const acl of [on('*', 'read'), on('*', 'all'), on('ANONYMOUS', 'read')]) {
+      assert.deepEqual(
+        [opened([acl], true), opened([acl], false), opened([acl, deny], true)],
+        [true, false, false],
+      )
+    }
+    assert.equal(opened([on('*', 'describe'), on('ann', 'read')], true), false)
+  })
+
+  it('must be given up explicitly if a later ACL would open a copy to anonymous clients', () =>
+    SimPair.play(
+      1,
+      1,
+      async (pair) => {
+        const { source } = pair
+        await source.create('a-orders')
+        // The source now hides its settings, so it is not known to admit anonymous clients.
+        await addAcls(source.requests, [aclOf('ANONYMOUS', 'alter', 'cluster')])
+        const operations = ['create', 'alter', 'alterConfigs', 'delete'] as const
+        await restrict(pair, [
+          aclOf('ANONYMOUS', 'all', 'cluster'),
+          ...operations.map((operation) => aclOf('ANONYMOUS', operation, 'topic')),
+        ])
+        await runCommand(pair, { command: 'create' })
+        await addAcls(source.requests, [aclOf('*', 'all', 'topic', 'a-orders')])
+        await assert.rejects(runCommand(pair, { command: 'create' }), /a-orders.*--allow-open/)
+      },
+      { here: AUTHORIZED, source: CLOSED },
+    ))
 
   it('leave out a quota of zero, which Kafka 2.8 accepts', () =>
     play([], async (pair) => {

@@ -39,7 +39,7 @@ const ACLS_PER_REQUEST = 1000
 const ONLY_IN_SOURCE = ['uncopied', 'discarded']
 
 export interface AccessPlan {
-  /** The new copies that users could use here, although the source keeps them out. */
+  /** The copies that users could newly use here, although the source keeps them out. */
   readonly opened: readonly string[]
   readonly acls: readonly Acl[]
   readonly quotas: readonly Quota[]
@@ -86,8 +86,10 @@ export async function planAccess(
   const used = [...names].map(topicPattern).concat(readers.map(groupPattern))
   warnOfLockouts(after, theirs, used, plan)
   plan.warnings = plan.warnings.concat(exposureOf(theirs, after, here, [...names]))
-  const created = namesOf(plan.topics.filter((one) => one.existingPartitions === 0))
-  const opened = openedBy(source, theirs, after, created)
+  const isWidened = (name: string) =>
+    ours.admitsAnyone === false && after.grantsAnonymous(name) && !ours.grantsAnonymous(name)
+  const changed = plan.topics.filter((one) => one.existingPartitions === 0 || isWidened(one.name))
+  const opened = openedBy(source, theirs, after, namesOf(changed))
 
   const quotas = await planQuotas(sides, hasOwn, revoked, plan)
   const known = new Set(namesOf(await readList(here, 'SCRAM users', listUsers, plan)))
@@ -110,6 +112,7 @@ export function openedBy(side: Side, from: AclSet, to: AclSet, names: readonly s
   if (to.admitsAnyone !== false && !isPublic) return [...names]
   return names.filter((name) => {
     const pattern = topicPattern(name)
+    if (addsAnonymous && to.grantsAnonymous(name)) return true
     if (to.isOpen(pattern)) return addsAnonymous || !from.isOpen(pattern)
     return !to.lacks(from, name).every(isAllow) && to.on(pattern).length > 0
   })

@@ -2,9 +2,11 @@
 
 import {
   type Acl,
+  ANONYMOUS,
   ANY,
   aclKey,
   aclWords,
+  EVERYONE,
   OPERATIONS,
   PATTERNS,
   PERMISSIONS,
@@ -155,6 +157,16 @@ export class AclSet {
   /** Whether the resource is known to be open to every user. */
   isOpen(pattern: Pattern): boolean {
     return this.mayBeOpen === true && !this.guards(pattern)
+  }
+
+  /** Whether an ACL lets a client without credentials read a topic, if a listener admits it. */
+  grantsAnonymous(topic: string): boolean {
+    const acls = this.on(topicPattern(topic)).filter(
+      ({ principal, operation }) =>
+        (principal === EVERYONE || principal === ANONYMOUS) &&
+        (operation === OPERATIONS.read || operation === OPERATIONS.all),
+    )
+    return acls.some(isAllow) && acls.every((acl) => isAllow(acl) || acl.host !== WILDCARD)
   }
 
   /** Whether the resource is known to be closed to users without an ACL. */
