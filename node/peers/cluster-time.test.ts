@@ -197,6 +197,23 @@ describe('node/peers/cluster-time', () => {
     assert.equal(bench.errorMs, 365 * DAY_MS)
   })
 
+  for (const isController of [true, false]) {
+    const role = isController ? 'the controller' : 'a broker'
+    it(`does not count the wait of a downtime for a corrected jump, as ${role}`, async () => {
+      const bench = new Bench([365 * DAY_MS], new Bench([0]).right.nowMs() - 2 * HOUR_MS)
+      for (let hour = 0; hour < 23; hour++) {
+        const nowMs = bench.right.nowMs()
+        if (isController) bench.beat()
+        else bench.time.onControllerTime(nowMs - 2 * HOUR_MS, nowMs + bench.aheadMs[0]!)
+        await bench.scheduler.runFor(HOUR_MS)
+        bench.aheadMs[0] = 0
+      }
+      bench.aheadMs[0] = 365 * DAY_MS
+      await bench.run(2 * HOUR_MS)
+      assert.equal(bench.errorMs, 0)
+    })
+  }
+
   it('treats a month of downtime as a clock jump for one day', async () => {
     const bench = new Bench([0], new Bench([0]).right.nowMs() - 30 * DAY_MS)
     bench.beat()

@@ -150,7 +150,7 @@ export class ClusterTime {
     // Track the controller's wait. Once it accepts a jump, any remaining gap starts a new wait.
     const sizeMs = medianMs - wallMs
     if (hasAdvanced || sizeMs < JUMP_THRESHOLD_MS) this.#jump = undefined
-    if (sizeMs >= JUMP_THRESHOLD_MS) this.#jump ??= { atMs: monotonicMs, sizeMs }
+    if (sizeMs >= JUMP_THRESHOLD_MS) this.#trackJump(monotonicMs, sizeMs)
   }
 
   /** On the controller, records the wall clock in a broker's heartbeat. */
@@ -227,15 +227,20 @@ export class ClusterTime {
       return
     }
     if (this.#jump === undefined || this.#agreed === undefined) this.#logJump(aheadMs)
-    this.#jump ??= { atMs: nowMs, sizeMs: aheadMs }
+    const jump = this.#trackJump(nowMs, aheadMs)
     this.#agreed = before
     // Mutation test: trust-clock-jump
-    const hasWaited = nowMs - this.#jump.atMs >= JUMP_WAIT_MS
+    const hasWaited = nowMs - jump.atMs >= JUMP_WAIT_MS
     if (!hasWaited) return
-    // A later jump gets its own day.
-    const acceptedMs = Math.min(aheadMs, this.#jump.sizeMs)
-    this.#agreed = { wallMs: at(before, nowMs) + acceptedMs, monotonicMs: nowMs }
+    this.#agreed = { wallMs: at(before, nowMs) + jump.sizeMs, monotonicMs: nowMs }
     this.#jump = undefined
+  }
+
+  /** Only the part of a jump that has lasted the whole wait counts. The rest gets its own day. */
+  #trackJump(nowMs: number, aheadMs: number) {
+    const { atMs = nowMs, sizeMs = aheadMs } = this.#jump ?? {}
+    this.#jump = { atMs, sizeMs: Math.min(sizeMs, aheadMs) }
+    return this.#jump
   }
 
   /**
