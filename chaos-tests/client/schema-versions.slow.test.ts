@@ -104,6 +104,14 @@ describe('odradek/schemas: versions, types and permissions', () => {
     assert.deepEqual(await read(await start(1), written), { price: 100 })
   })
 
+  it('takes a JSON Schema whose bound is a bigint', async () => {
+    const maximum = 2n ** 63n - 1n
+    const options = { subject: 'ids-value', schema: { maximum }, register: true }
+    const codec = await jsonSchema<bigint>(registryOf(), options)
+    assert.equal(await read(codec, codec.encode(maximum)), maximum)
+    assert.throws(() => codec.encode(maximum + 1n), /greater than 9223372036854775807/)
+  })
+
   it('reads in the form of its own version, also after later and deleted ones', async () => {
     const [card, bank] = [record('Card', ID), record('Bank', ID)]
     const order = (...type: unknown[]) => record('Order', { name: 'payment', type })

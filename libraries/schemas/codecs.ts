@@ -16,6 +16,7 @@ import {
   unframe,
 } from './framing.ts'
 import { fullNameIn, serialize, type WriterSchema } from './history.ts'
+import { printNative } from './json-text.ts'
 import { hasRules, type SchemaBody } from './rest-types.ts'
 import { type Format, InvalidValueError, mismatch, shown } from './schema.ts'
 import { STRATEGIES, subjectBy } from './subjects.ts'
@@ -46,7 +47,7 @@ export async function codecOf(
   options: ProtobufOptions,
 ): Promise<Member> {
   const { schema: given, references, mapEntries } = options
-  const text = typeof given === 'object' ? JSON.stringify(given) : given
+  const text = typeof given === 'object' ? printNative(given) : given
   const body = text === undefined ? undefined : { schemaType: format, schema: text, references }
   const parsed = body && (await catalog.parse(body))
   const part = (options.isKey ?? options.subject?.endsWith('-key')) ? 'key' : 'value'
