@@ -83,6 +83,29 @@ const COMPUTED: Record<string, (t: Builder, check: Check) => void> = {
       .aggregate('sums', { ...summing(check), subtract: (sum, value) => sum - value }),
 }
 
+type Input = ReturnType<typeof unkeyed>
+const unkeyed = (t: Builder) => t.stream(input, { deadLetter: 'dead' })
+const calling = (stream: Input, check: Check) =>
+  stream.mapAsync('call', async (value) => check(value), { attempts: 1 }).to(out)
+
+/** Programs whose call fails before any `keyBy`, and what they write for -3 after a replay. */
+const CALLS: Record<string, [(stream: Input, check: Check) => void, number[]]> = {
+  'the input': [calling, [-3]],
+  filter: [(stream, check) => calling(stream.filter(Boolean), check), [-3]],
+  split: [(stream, check) => calling(stream.split({ all: Boolean }).all, check), [-3]],
+  map: [(stream, check) => calling(stream.map(cents), check), [-300]],
+  flatMap: [(stream, check) => calling(stream.flatMap(twice), check), [3]],
+  'one of two branches': [(stream, check) => [stream.to(out), calling(stream, check)], [-3]],
+}
+
+function cents(value: number): number {
+  return value * 100
+}
+
+function twice(value: number): number[] {
+  return [value, -value]
+}
+
 const strict: Check = (value) => (value < 0 ? assert.fail('bug') : value)
 
 function play(seed: string, scenario: (site: Site, tools: ReturnType<typeof toolsOf>) => unknown) {
@@ -99,6 +122,13 @@ function toolsOf({ all, client }: Site) {
     replay: (more = {}) => all.ask(admin.replayDeadLetters(input, { ...OPTIONS, ...more })),
     count: () => all.ask(letters().then((one) => one.count())),
     discard: () => all.ask(letters().then((one) => one.discard())),
+    async expire(name: string) {
+      await all.ask(admin.alterConfigs({ topic: name }, { 'retention.ms': '1' }))
+      const ranges = () => all.ask(lookUpRanges(remoteRequests(client), name))
+      while ((await ranges()).some(({ earliest, latest }) => earliest < latest))
+        await all.cluster.sim.runFor(10_000)
+      await all.ask(admin.alterConfigs({ topic: name }, { 'retention.ms': '-1' }))
+    },
     ranges: (name: string) => all.ask(lookUpRanges(remoteRequests(client), name)),
   }
 }
@@ -159,6 +189,41 @@ describe('the dead letters of a stream application', () => {
         }))
     }
   }
+
+  for (const isExpired of [false, true]) {
+    for (const [name, [build, expected]] of Object.entries(CALLS)) {
+      it(`repeat no work for a call after ${name}, with ${isExpired ? 'expired' : 'kept'} input`, () =>
+        play(name, async (site, { replay, count, expire }) => {
+          await site.write('in', [{ key: 'a', value: -3 }])
+          await run(site, (t) => build(unkeyed(t), strict), false)
+          if (isExpired) await expire('in')
+          await site.start('b', () => app('shop', (t) => void build(unkeyed(t), Number)))
+          const { rejected } = await replay()
+          await site.runFor(3000)
+          const written = (await site.read('out', 1)).filter(([key]) => key === 'a')
+          assert.deepEqual([written.map(([, value]) => value), await count()], [expected, rejected])
+        }))
+    }
+  }
+
+  it('are not written to a topic that another operator of the application reads too', () =>
+    play('readers', async (site, { replay, count }) => {
+      await site.write('in', [{ key: 'a', value: -3 }])
+      const build = (t: Builder) => {
+        t.stream(input).to(out)
+        t.each('check', input, { deadLetter: 'dead', attempts: 1 }, (value) => void strict(value))
+      }
+      await run(site, build, false)
+      assert.deepEqual([(await replay()).rejected, await count()], [1, 1])
+    }))
+
+  it('reach a handler only as the input record, and never as a computed value', () =>
+    play('computed', async (site, { replay, expire }) => {
+      await site.write('in', [{ key: 'a', value: 3 }])
+      await run(site, (t) => calling(unkeyed(t).flatMap(twice), strict), false)
+      await expire('in')
+      assert.equal((await replay({ handler: assert.fail })).rejected, 1)
+    }))
 
   it('are not written to a repartition topic that a later version no longer reads', () =>
     play('removed', async (site, { replay }) => {

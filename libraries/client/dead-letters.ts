@@ -27,7 +27,7 @@ export interface Failure extends Pick<Origin, 'group' | 'deliveryCount'> {
   readonly thrown: unknown
   /** The handler, operator or consumer group. With one, Kafka Streams' headers are added too. */
   readonly operator?: string
-  /** For a position in a repartition topic, whether `record` is a computed value instead. */
+  /** Whether `record` is a computed value, or a replay of it would repeat other work. */
   readonly isResult?: boolean | undefined
 }
 
@@ -142,11 +142,13 @@ const lastText = ({ headers }: LogRecord, name: string) =>
 export const isOfShareGroup = (letter: LogRecord): boolean =>
   lastText(letter, OPERATOR) === undefined
 
-/** Whether a letter from inside a stream application has a computed value instead of a record. */
-export function isResult(letter: LogRecord, { group }: Origin): boolean {
-  const stated = lastText(letter, RESULT)
-  // An application writes the letter of a whole record under its own name.
-  return stated === undefined ? (lastText(letter, OPERATOR) ?? group) !== group : stated === 'true'
+/** Whether a letter of a stream application must not return to its topic; see `Failure`. */
+export function isResult(letter: LogRecord, { group }: Origin, isInternal = false): boolean {
+  const lastAt = (name: string) => letter.headers.findLastIndex(({ key }) => key === name)
+  // A header before the group belongs to an earlier failure.
+  if (lastAt(RESULT) > lastAt(`${PREFIX}group`)) return lastText(letter, RESULT) === 'true'
+  // An application writes the letter of a whole repartitioned record under its own name.
+  return isInternal && (lastText(letter, OPERATOR) ?? group) !== group
 }
 
 /** Whether the letter has neither the value nor the headers of its record. */

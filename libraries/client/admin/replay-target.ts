@@ -12,8 +12,8 @@ import { appWithTable, conflict } from './stream-apps.ts'
 import { isInternalSource } from './stream-letters.ts'
 import { readDescription, TOPOLOGY_SUFFIX } from './stream-topics.ts'
 import { topicExists } from './topics.ts'
+import { COMPUTED } from './verify-letters.ts'
 
-const COMPUTED = 'has a value that the application computed, and cannot receive again'
 const UNREAD = 'names a repartition topic that the application no longer uses'
 const HARM = 'a replay could overwrite a newer row or restore an erased key'
 
@@ -36,7 +36,7 @@ export class ReplayTarget {
    */
   async doubtOf(record: LogRecord, origin: Origin): Promise<string | undefined> {
     const isInternal = isInternalSource(origin)
-    if (isInternal && isResult(record, origin)) return COMPUTED
+    if (isResult(record, origin, isInternal)) return COMPUTED
     const key = `${origin.topic} ${origin.group}`
     const doubt = await this.#checks.getOrInsertComputed(key, () =>
       isInternal ? this.#internalDoubt(origin) : this.#expectNoRows(record, origin),

@@ -2,7 +2,7 @@
 
 import type { LogRecord } from '../../../base/wire/batch/records.ts'
 import { RECEIPT_HEADER } from '../../../base/wire/messages/1000-queue-jobs.ts'
-import { isOmitted, type Origin, withoutOrigin } from '../dead-letters.ts'
+import { isOmitted, isResult, type Origin, withoutOrigin } from '../dead-letters.ts'
 import { partitionForKey } from '../partitioner.ts'
 import { isRepartitionTopic, LOOP_HEADER, ORDER_HEADER } from './stream-topics.ts'
 
@@ -30,6 +30,8 @@ export interface Verdict {
   readonly isBare?: boolean
 }
 
+export const COMPUTED = 'has a computed value, or a record that other operators would repeat'
+
 const isSame = (a: Buffer | null, b: Buffer | null) => (a && b ? a.equals(b) : a === b)
 
 /** A stamp is the place of one record in its application's order, so no copy has it. */
@@ -55,6 +57,7 @@ export function verify(letter: LogRecord, origin: Origin, original: Original): V
   if (original === 'uncommitted') return { doubt: 'names a record that is not committed' }
   if (original !== undefined && isCopy(letter, original)) return { job: original }
   const hasCopy = !isOmitted(letter)
+  if (hasCopy && isResult(letter, origin)) return { doubt: COMPUTED }
   const { timestampMs } = origin
   // If the topic has been recreated, the offset holds a later job.
   const isThere =

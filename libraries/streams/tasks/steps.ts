@@ -251,7 +251,12 @@ export class Steps {
     onDrop(node, 'skipped')
     const { position, record } = failed
     const isInternal = position !== undefined && isRepartitionTopic(app, position.topic)
-    const isResult = isInternal ? failed.isWhole !== true : undefined
+    // A replay would also reach the topic's other readers, which may have processed the record.
+    const readers = this.#plan.part.nodes.filter(
+      (one) => one.source?.topic.name === position?.topic,
+    )
+    const isComputed = position !== undefined && (failed.isWhole !== true || readers.length > 1)
+    const isResult = isInternal || isComputed ? isComputed : undefined
     const about = { group: app, deliveryCount: attempts, thrown: cause, isResult }
     const letters = deadLettersOf({ ...failed, ...about })
     const letter = letters.find((one) => sizeOf(one) <= topics.maxBytes(topic)) ?? letters.at(-1)!
@@ -362,16 +367,11 @@ export class Steps {
 
   /** `stage` is given if later work has to wait for the results of the calls. */
   callsOf(node: Node, stage: Stage | undefined, clock: OperatorClock | undefined): CallContext {
-    const { nodes } = this.#plan.part
-    // If only this node reads a repartitioned record, a replay of that record repeats nothing else.
-    const isOnlyReader = node.inputs.every(({ node: from }) => {
-      const reads = (other: Node) => other.inputs.some((edge) => edge.node === from)
-      return from.source?.isOwn && !nodes.some((other) => other !== node && reads(other))
-    })
+    const isWhole = this.#deadLetterOf(node) !== undefined && isOnlyUse(node, this.#plan.part.nodes)
     return {
       defer: (start) => {
         const [unit, { headers }, moment] = [this.#unit!, this, this.moment.deferred()]
-        const record = isOnlyReader ? this.#input?.record.consumed() : undefined
+        const record = isWhole ? this.#input?.record.consumed() : undefined
         this.#after.push(() => start(this.#ticket(node, unit, headers, moment, stage, record)))
       },
       begin: (start) => {
@@ -434,4 +434,18 @@ export class Steps {
   #end(unit: Unit): void {
     if (this.results.end(unit)) this.#owner.onProgress()
   }
+}
+
+/** The operators that have no state, and pass on at most one value for each record. */
+const PASSING = ['filter', 'map', 'split', 'merge', 'lookup', 'leftLookup']
+
+/** Whether a record that reaches `node` has no other effect, so that a replay repeats nothing. */
+function isOnlyUse(node: Node, nodes: readonly Node[]): boolean {
+  const edges = nodes.flatMap(({ inputs }) => inputs)
+  return node.inputs.every(({ node: from, port }) => {
+    if (edges.filter((edge) => edge.node === from && edge.port === port).length > 1) return false
+    if (from.source === undefined) return PASSING.includes(from.kind) && isOnlyUse(from, nodes)
+    // The handler of a topic already has the whole record.
+    return from.store === undefined && from.source.handler === undefined
+  })
 }
