@@ -192,7 +192,7 @@ describe('the dead letters of a stream application', () => {
 
   for (const isExpired of [false, true]) {
     for (const [name, [build, expected]] of Object.entries(CALLS)) {
-      it(`repeat no work for a call after ${name}, with ${isExpired ? 'expired' : 'kept'} input`, () =>
+      it(`repeat no work after ${name}, with ${isExpired ? 'expired' : 'kept'} input`, () =>
         play(name, async (site, { replay, count, expire }) => {
           await site.write('in', [{ key: 'a', value: -3 }])
           await run(site, (t) => build(unkeyed(t), strict), false)
