@@ -7,7 +7,7 @@ import { withNeededAcls } from '../../cli/client/denials.ts'
 import { HttpClient } from '../../cli/client/http-client.ts'
 import { EXIT, exitCodeOf } from '../../cli/client/session.ts'
 import { makeProgram } from '../../cli/program.ts'
-import { REQUEST_HEADER } from '../../http/api/common.ts'
+import { REBALANCE_TASK, REQUEST_HEADER } from '../../http/api/common.ts'
 import { ROUTES, type Route } from '../../http/api/routes.ts'
 import { ROUTES as REGISTRY_ROUTES } from '../../kafka/registry/rest/routes.ts'
 import type { Admin } from '../../libraries/client/admin/types.ts'
@@ -133,6 +133,7 @@ export function routesOf({ nodes, user, name, group }: Target): Action[] {
     version: 1,
     id: 1,
     guid: 'x',
+    task: REBALANCE_TASK,
     producerId: '0',
     partitionCount: 9,
     to: 'earliest',
