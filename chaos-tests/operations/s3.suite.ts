@@ -119,7 +119,7 @@ describe('chaos-tests/operations: S3', function () {
     }
     assert.equal((await client.admin.verifyBackup()).problemCount, 0)
     assert.notEqual(untilMs, undefined)
-    assert.doesNotMatch(await health(), /tier-damaged/)
+    assert.equal(JSON.parse(await health()).counts['tier-damaged'], 0)
     proxy.throttles = undefined
     await expectTieredAndReadable()
   })

@@ -27,7 +27,9 @@ const SWEPT_MS = 8000
 
 const clientOf = ({ bootstrap }: ServerGroup) =>
   connect({ brokers: bootstrap, log: () => {}, handleSignals: false })
-const healthOf = ({ nodes }: ServerGroup) => page(nodes[0]!.ports.http, '/api/v1/health')
+async function findingsOf({ nodes }: ServerGroup): Promise<string> {
+  return JSON.stringify(JSON.parse(await page(nodes[0]!.ports.http, '/api/v1/health')).findings)
+}
 
 async function odradek({ bootstrap }: ServerGroup, command: string, code = 0): Promise<string> {
   const ended = await runCommand([...command.split(' '), '-b', bootstrap])
@@ -107,7 +109,7 @@ describe('chaos-tests/operations: clusters that share a store', function () {
       await odradek(rebuilt, 'topic delete history --yes')
       await sleep(SWEPT_MS)
       assert.match(await odradek(clone, 'cluster health', 7), /object-store-contested/)
-      assert.match(await healthOf(original), /object-store-contested/)
+      assert.match(await findingsOf(original), /object-store-contested/)
       assert.deepEqual(await valuesOf(original), ['a', 'b'])
 
       const question = await odradek(rebuilt, 'backup restore --yes', 1)
@@ -120,7 +122,7 @@ describe('chaos-tests/operations: clusters that share a store', function () {
       await odradek(original, 'cluster claim-store --yes')
       await odradek(original, 'backup restore --topic history --as old -c retention.ms=1 --yes', 1)
       await odradek(original, `backup restore ${id} --topic history --as old --yes`)
-      assert.doesNotMatch(await healthOf(original), /"kind":"object-store/)
+      assert.doesNotMatch(await findingsOf(original), /"kind":"object-store/)
     })
   }
 })
