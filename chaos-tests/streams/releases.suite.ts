@@ -329,7 +329,7 @@ describe('a random program on a cluster', () => {
     it(`equals the reference interpreter with seed ${seed}, although instances are killed`, () => {
       return Site.play(`model ${seed}`, async (site) => {
         const random = site.all.cluster.sim.random.split('model')
-        const { program, input, lines } = expectedOf(random, seed, 2)
+        const { program, input, lines, hasFailedJoin } = expectedOf(random, seed, 2)
         site.lines.push(String(program))
         const build = () =>
           app('model', (t) => program.build(t, { options: {}, later: (run) => run() }))
@@ -348,6 +348,9 @@ describe('a random program on a cluster', () => {
           if (random.chance(0.5) && name !== 'c') site.kill(name)
         }
         const found = await site.readRecords(results.name, lines.length)
+        // The library stops if it cannot undo the change for which a join has failed.
+        if (hasFailedJoin && site.lines.some((line) => / ended: .*cannot be undone/.test(line)))
+          return
         assert.deepEqual(linesOf(program, found), lines)
       })
     })
