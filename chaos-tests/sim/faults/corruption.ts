@@ -14,12 +14,12 @@ import { DATA_DIRECTORY, type SimNode } from '../runner/cluster.ts'
 
 const SECTOR_BYTES = 512
 
-/** Flips up to three bits in random files. */
+/** Flips up to three bits. Most files are small and rarely read, so half go to partitions. */
 export function flipBits(disk: SimDisk, random: SimRandom): void {
   const paths = filled(disk)
   if (paths.length === 0) return
   for (let i = 1 + random.below(3); i > 0; i--) {
-    const path = random.pick(paths)
+    const path = (random.chance(0.5) && partitionFile(disk, random)) || random.pick(paths)
     disk.flip(path, random.below(disk.sizeOf(path)))
   }
 }
