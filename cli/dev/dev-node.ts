@@ -26,7 +26,7 @@ import { cutsFileOf, splitFlags } from '../server/settings-file.ts'
 import { type DevSecurity, linkSettings, secureSettings, writeSecret } from './dev-security.ts'
 
 /** Names only our own files, because `--data` may name a folder that has others. */
-const GIT_IGNORE = ['/[0-9]*/', '/node-*.properties', '/node-*.cuts', '/security/', '/store/']
+const GIT_IGNORE = ['/[1-9]/', '/node-*.properties', '/node-*.cuts', '/security/', '/store/']
 
 export interface DevPlan {
   readonly id: number

@@ -106,7 +106,11 @@ describe('cli/dev/dev', () => {
     const lines = readFileSync(file, 'utf8').split('\n')
     for (const line of ['node_modules', '/security/', '/node-*.properties'])
       assert.ok(lines.includes(line), line)
-    assert.ok(!lines.includes('/.gitignore'))
+    const isIgnored = (path: string) =>
+      spawnSync('git', ['check-ignore', '-q', path], { cwd: temporary }).status === 0
+    spawnSync('git', ['init', '-q'], { cwd: temporary })
+    const paths = ['1/meta.properties', '.gitignore', '01-intro/index.md', '2027/notes.md']
+    assert.deepEqual(paths.map(isIgnored), [true, false, false, false])
   })
 
   it('stops its nodes gracefully on Windows, where a signal would kill them', async () => {
