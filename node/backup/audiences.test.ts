@@ -1,9 +1,29 @@
 import assert from 'node:assert/strict'
+import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../base/security/acls.ts'
 import { loadSettings } from '../../kafka/config/load.ts'
 import { type BrokerImage, EMPTY_IMAGE } from '../../kafka/metadata/image/image.ts'
-import { audiencesIn } from './audiences.ts'
+import { audiencesGrantedBy, audiencesIn } from './audiences.ts'
 
 describe('node/backup/audiences', () => {
+  it('infers from ACLs alone that all users could read, but not anonymous clients', () => {
+    const read = (principal: string, resourceName: string, permissionType: number) => ({
+      resourceType: RESOURCES.topic,
+      resourceName,
+      patternType: PATTERNS.prefixed,
+      principal,
+      host: '*',
+      operation: OPERATIONS.read,
+      permissionType,
+    })
+    const audiencesOf = audiencesGrantedBy([
+      read('User:*', 'news', PERMISSIONS.allow),
+      read('User:*', 'news-drafts', PERMISSIONS.deny),
+      read('User:ann', 'orders', PERMISSIONS.allow),
+    ])
+    const topics = ['news', 'news-drafts', 'orders', 'other']
+    assert.deepEqual(topics.map(audiencesOf), [['users'], [], [], []])
+  })
+
   it('does not take an open listener on loopback for a public one', () => {
     const [local, remote] = ['127.0.0.1', ''].map((host) => {
       const flags = { 'node.id': '1', listeners: `PLAINTEXT://${host}:9092` }

@@ -38,6 +38,15 @@ export function audiencesIn(
   }
 }
 
+/** Returns the audiences that a cluster with these ACLs has, whatever its settings are. */
+export function audiencesGrantedBy(acls: readonly Acl[]): (topic: string) => Audience[] {
+  const authorizer = new Authorizer({ superUsers: new Set(), allowsWithoutAcl: false })
+  for (const acl of acls) authorizer.add(acl)
+  const user = { principal: STRANGER, host: '' }
+  return (topic) =>
+    authorizer.allows(user, OPERATIONS.read, RESOURCES.topic, topic) ? ['users'] : []
+}
+
 function admittedBy({ brokers }: MetadataImage, settings: Settings): Audience[] {
   // A broker also registers its controller listener, which serves no client, and as PLAINTEXT.
   const internal = settings.list('controller.listener.names').map((name) => name.toUpperCase())

@@ -14,7 +14,7 @@ import {
   restoredReplicas,
 } from '../../kafka/metadata/tier/restores.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
-import { audiencesIn } from './audiences.ts'
+import { audiencesGrantedBy, audiencesIn } from './audiences.ts'
 import type { BackupDeps } from './calls.ts'
 import {
   countGroups,
@@ -42,6 +42,8 @@ export interface PreparedRestore {
 const conflict = (message: string) => new Unavailable(POLICY_VIOLATION, message)
 
 const sourceOf = (topic: TopicImage | undefined) => topic?.partitions[0]?.restore?.backupId
+
+const isAcl = (record: MetadataRecord) => record.type === 'AccessControlEntryRecord'
 
 const hasSchemas = (topics: readonly SavedTopic[]) =>
   topics.some(({ name }) => name === SCHEMA_REGISTRY_TOPIC)
@@ -127,7 +129,7 @@ export async function prepareRestore(
         'encrypted them; add that key and run the restore again to get them',
     )
   }
-  const openedTopics = openedOf(deps, backup, topics, records)
+  const openedTopics = openedOf(deps, backup, topics, saved, records)
   for (const name of openedTopics)
     warnings.push(`Topic ${name} may be protected, but this cluster would let everyone read it`)
   const count = (type: MetadataRecord['type']) => records.filter((one) => one.type === type).length
@@ -208,15 +210,16 @@ function openedOf(
   { member, tier }: BackupDeps,
   backup: Summary,
   topics: readonly SavedTopic[],
+  saved: readonly MetadataRecord[],
   records: readonly MetadataRecord[],
 ): string[] {
   const { image, settings } = member.view()
-  const acls = records.filter((record) => record.type === 'AccessControlEntryRecord')
-  const audiencesOf = audiencesIn(image, settings, acls)
+  const audiencesOf = audiencesIn(image, settings, records.filter(isAcl))
+  // If a backup of another cluster does not say who could read a topic, only its ACLs are known.
+  const assumedOf = tier.isOwn(backup) ? audiencesOf : audiencesGrantedBy(saved.filter(isAcl))
   return topics.flatMap(({ name, sourceTopic = name, audiences }) => {
     if (image.topics.has(name)) return []
-    // A backup that does not say counts as protected, except in the cluster that took it.
-    const before = audiences ?? (tier.isOwn(backup) ? audiencesOf(sourceTopic) : [])
+    const before = audiences ?? assumedOf(sourceTopic)
     return audiencesOf(name).every((one) => before.includes(one)) ? [] : name
   })
 }
