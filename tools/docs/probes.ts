@@ -24,8 +24,8 @@ export interface Probe {
 }
 
 const keyOf = (id: number) => `probe-${id}-`
-/** An amount that no program produces by itself. */
-const amountOf = (id: number) => 10 ** (6 + id)
+/** An amount above the sum of all earlier ones, and far below 2^53. */
+const amountOf = (id: number) => 2 ** (20 + id)
 
 function sending(name: string, inputOf: (id: number) => unknown, ageMs = 0): Probe['give'] {
   return ({ client }, id) => {
