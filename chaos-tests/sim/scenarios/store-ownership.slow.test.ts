@@ -5,6 +5,8 @@ import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { BackedUp } from './backed-up-cluster.ts'
 
 const CONTESTED = 'object-store-contested'
+const CHECK_INTERVAL = 'log.retention.check.interval.ms'
+const DELETE_DELAY = 'remote.log.delete.delay.ms'
 /** Longer than the quiet period of a new controller and two sweeps. */
 const SWEPT_MS = 7000
 
@@ -18,16 +20,18 @@ describe('chaos-tests/sim/scenarios/store-ownership', () => {
         await one.create('tiered')
         await one.send('tiered', 'a')
         await one.untilOnlyTiered()
-        const overrides = { 'log.retention.check.interval.ms': '1000' }
+        const overrides = { [CHECK_INTERVAL]: '1000', [DELETE_DELAY]: '1000' }
         const clone = await one.twin('clone', overrides)()
         await clone.wait(clone.admin.deleteTopics(['tiered']))
         await one.runFor(SWEPT_MS)
         await claim(clone)
-        await one.runFor(2 * SWEPT_MS)
+        // The clone's quiet period is three of the original's intervals.
+        await one.runFor(10 * SWEPT_MS)
         assert.deepEqual(clone.findings, [CONTESTED])
         assert.deepEqual(await one.values('tiered'), ['a'])
       },
-      { 'log.retention.check.interval.ms': '10000' },
+      // A sweep of the original would erase the clone's marks on the objects.
+      { [CHECK_INTERVAL]: '10000', [DELETE_DELAY]: '600000' },
     ))
 
   it('deletes no local record until all nodes see the same store', () => {
