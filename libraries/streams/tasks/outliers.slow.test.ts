@@ -107,6 +107,11 @@ describe('a record that is ahead of its partition', () => {
     assert.equal(sumOf(d), 99)
   })
 
+  it('closes the windows before a real gap, even if only records from 1970 follow', async () => {
+    const rows: Row[] = [...every(50, 5 * MINUTE), LAST, ['old', 0], ['old', 0]]
+    assert.equal(sumOf(await backlog(counting(), rows)), 50)
+  })
+
   for (const count of [1, 2]) {
     it(`sees the row of its time after a gap, although ${count} stragglers follow`, async () => {
       const prices = topic('prices', { key: string, value: json<number>() })
