@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { skip } from '../../base/testing/skip.ts'
 import { SEED } from '../../base/testing/test-run.ts'
 import { Unavailable } from '../../tools/rig/toolchains.ts'
+import { outerJoins } from './compared/arbitrary.ts'
 import { checkRandom } from './compared/check.ts'
 import { JavaSide } from './compared/java-side.ts'
 import { readKept } from './compared/kept.ts'
@@ -32,4 +33,7 @@ describe('operators compared with a live Kafka Streams', () => {
   })
 
   it(`gives the same results for ${CASES} random topologies`, () => checkRandom(java, SEED, CASES))
+
+  it(`gives the same results for ${CASES} outer joins of two topics`, () =>
+    checkRandom(java, SEED, CASES, outerJoins))
 })

@@ -152,6 +152,25 @@ export const topologies: fc.Arbitrary<Topology> = fc
     return { operators: operators.all, records }
   })
 
+/** Outer joins of two topics. In `topologies`, few joins leave records of both sides unmatched. */
+export const outerJoins: fc.Arbitrary<Topology> = fc
+  .tuple(bounds, fc.array(record, { minLength: 1, maxLength: 12, size: 'max' }))
+  .map(([bounds, steps]) => {
+    let timestampMs = 30
+    return {
+      operators: [
+        { kind: 'stream', name: 'in0' },
+        { kind: 'stream', name: 'in1' },
+        { kind: 'outerJoin', from: 0, with: 1, name: 'pairs', bounds },
+        { kind: 'to', from: 2, name: 'out', n: 0 },
+      ],
+      records: steps.map(({ source, key, value, step }) => {
+        timestampMs = Math.max(0, timestampMs + step)
+        return { topic: `in${source % 2}`, key, value, timestampMs }
+      }),
+    }
+  })
+
 class Operators {
   readonly all: Operator[] = []
   readonly topics: string[] = []

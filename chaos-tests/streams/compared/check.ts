@@ -6,11 +6,16 @@ import { messageOf } from '../../../base/errors.ts'
 import { topologies } from './arbitrary.ts'
 import type { JavaSide } from './java-side.ts'
 import { hasCrossing, runOurs } from './our-side.ts'
-import { readable } from './topology.ts'
+import { readable, type Topology } from './topology.ts'
 
 /** Throws an error with the difference and the topology, ready to save as a regression case. */
-export async function checkRandom(java: JavaSide, seed: number, numRuns: number): Promise<void> {
-  const property = fc.property(topologies, async (generated) => {
+export async function checkRandom(
+  java: JavaSide,
+  seed: number,
+  numRuns: number,
+  cases: fc.Arbitrary<Topology> = topologies,
+): Promise<void> {
+  const property = fc.property(cases, async (generated) => {
     fc.pre(!hasCrossing(generated))
     const { topology, theirs } = await java.runAgreed(generated)
     try {

@@ -42,7 +42,8 @@ export class JavaSide implements AsyncDisposable {
   /**
    * Runs a topology without the records whose results depend on a rule of time in which we differ
    * intentionally: an operator has missed the record with the highest timestamp, a record meets a
-   * closed session or join window, or a join emits an unmatched record at another moment.
+   * closed session or join window, or a join emits unmatched records at another moment or in
+   * another order.
    */
   async runAgreed(topology: Topology): Promise<{ topology: Topology; theirs: Outcome }> {
     const theirs = await this.run(topology)

@@ -119,7 +119,7 @@ public final class Topologies {
   private final class OperatorTime {
     long nowMs = -1;
     /** The records of a left or outer join that have no match and have not been emitted yet. */
-    final Map<FixedKeyRecord<Object, Object>, Long> unmatchedUntilMs = new IdentityHashMap<>();
+    final Map<FixedKeyRecord<Object, Object>, Unmatched> unmatched = new IdentityHashMap<>();
     /** The index of the last input record at which the join emitted an unmatched record. */
     int unmatchedAt = -1;
 
@@ -135,7 +135,16 @@ public final class Topologies {
   }
 
   /** One input of a join. A record at t matches the other side's records up to t + aheadMs. */
-  private record JoinSide(long aheadMs, boolean isOuter, List<FixedKeyRecord<Object, Object>> records) {}
+  private record JoinSide(boolean isLeft, long aheadMs, boolean isOuter, List<FixedKeyRecord<Object, Object>> records) {}
+
+  /** A record without a match, whose window is open up to `untilMs`. A late one is emitted on arrival. */
+  private record Unmatched(long timestampMs, boolean isLeft, long untilMs, boolean isLate) {
+    /** Whether Kafka Streams, which orders by timestamp, emits this record before one that closes earlier. */
+    boolean overtakes(Unmatched other) {
+      boolean isFirst = timestampMs == other.timestampMs ? !isLeft : timestampMs < other.timestampMs;
+      return isFirst && untilMs > other.untilMs && !isLate && !other.isLate;
+    }
+  }
 
   private Topologies() {}
 
@@ -412,8 +421,8 @@ public final class Topologies {
     OperatorTime time = new OperatorTime();
     if (!kind.equals("join")) closing.add(time);
     long graceMs = windows.gracePeriodMs();
-    var leftSide = new JoinSide(windows.afterMs, !kind.equals("join"), new ArrayList<>());
-    var rightSide = new JoinSide(windows.beforeMs, kind.equals("outerJoin"), new ArrayList<>());
+    var leftSide = new JoinSide(true, windows.afterMs, !kind.equals("join"), new ArrayList<>());
+    var rightSide = new JoinSide(false, windows.beforeMs, kind.equals("outerJoin"), new ArrayList<>());
     var left = watchJoin(from(operator), time, leftSide, rightSide, graceMs);
     var right = watchJoin(stream(operator.get("with")), time, rightSide, leftSide, graceMs);
     StreamJoined<Object, Object, Object> kept = StreamJoined.with(TEXT, TEXT, TEXT)
@@ -467,8 +476,9 @@ public final class Topologies {
 
   /**
    * Notes a match with a record whose window has closed, a record that Kafka Streams emits as
-   * unmatched within the grace period, and a match of the record that closes an unmatched one,
-   * which Odradek emits first. It also makes the join look for closed windows at every record,
+   * unmatched within the grace period, a match of the record that closes an unmatched one, which
+   * Odradek emits first, and unmatched records that Kafka Streams does not emit in the order in
+   * which their windows close. It also makes the join look for closed windows at every record,
    * which it otherwise postpones by an estimate.
    */
   private KStream<Object, Object> watchJoin(
@@ -476,14 +486,18 @@ public final class Topologies {
     return watch(stream, time, record -> {
       long endMs = record.timestamp() + own.aheadMs;
       hasOtherTime |= own.isOuter && endMs < time.nowMs && endMs + graceMs >= time.nowMs;
-      if (time.unmatchedUntilMs.values().removeIf(untilMs -> untilMs < time.nowMs)) time.unmatchedAt = at;
-      if (own.isOuter) time.unmatchedUntilMs.put(record, endMs + graceMs);
+      var closed = time.unmatched.values().stream().filter(one -> one.untilMs < time.nowMs).toList();
+      for (var one : closed) hasOtherTime |= closed.stream().anyMatch(one::overtakes);
+      if (time.unmatched.values().removeIf(closed::contains)) time.unmatchedAt = at;
+      long untilMs = endMs + graceMs;
+      var waiting = new Unmatched(record.timestamp(), own.isLeft, untilMs, untilMs < time.nowMs);
+      if (own.isOuter) time.unmatched.put(record, waiting);
       for (var partner : withKey(other.records, record.key())) {
         long otherEndMs = partner.timestamp() + other.aheadMs;
         if (partner.timestamp() > endMs || record.timestamp() > otherEndMs) continue;
         hasOtherTime |= time.unmatchedAt == at || Math.min(endMs, otherEndMs) + graceMs < time.nowMs;
-        time.unmatchedUntilMs.remove(record);
-        time.unmatchedUntilMs.remove(partner);
+        time.unmatched.remove(record);
+        time.unmatched.remove(partner);
       }
       own.records.add(record);
       try {
