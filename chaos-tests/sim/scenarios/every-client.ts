@@ -56,6 +56,8 @@ export class EveryClient {
   ): Promise<void> {
     const count = String(ids.length)
     const settings = {
+      // The default of three replicas would not survive the loss of two out of five nodes.
+      'default.replication.factor': count,
       'offsets.topic.replication.factor': count,
       'offsets.topic.num.partitions': count,
       'transaction.state.log.replication.factor': count,
