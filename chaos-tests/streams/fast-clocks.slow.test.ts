@@ -76,6 +76,42 @@ describe('a producer that retries for two minutes', () => {
   }
 })
 
+describe('a past outlier in a replay into a running application', () => {
+  for (const before of [['failing'], ['failing', 'failing'], ['other', 'failing'], ['other']]) {
+    it(`waits for the next records, if it follows [${before}]`, () =>
+      Site.play('replay', async (site) => {
+        for (const name of ['orders', 'dead']) await site.create(name, 1)
+        let sum = 0
+        const shop = app('shop', (t) => {
+          t.stream(topicOf('orders'), { deadLetter: 'dead' })
+            .filter((_, key) => {
+              if (key === 'failing') throw new RangeError('the order is not accepted')
+              return key === 'a'
+            })
+            .window(tumbling(100, { grace: 0 }))
+            .count('counts')
+            .final()
+            .each('note', {}, (count) => {
+              sum += count
+            })
+        })
+        await site.start('a', () => shop)
+        const writes = [
+          ...before.map((key, at) => recordsOf(site, 1, (at - before.length) * DAY_MS, 0, key)),
+          recordsOf(site, 1, -DAY_MS / 2, 0, 'outlier'),
+          recordsOf(site, 5, -DAY_MS + 1000, 100),
+          recordsOf(site, 1, -DAY_MS + 5000, 0, 'end'),
+        ]
+        for (const records of writes) {
+          await site.write('orders', records)
+          // Only the records before the outlier are given the time to pass the wait of 5 s.
+          await site.runFor(before.includes(records[0]!.key) ? 7000 : 2000)
+        }
+        assert.equal(sum, 5)
+      }))
+  }
+})
+
 describe('records from fast clocks', () => {
   for (const count of [33, 50]) {
     for (const hasKeyBy of [false, true]) {

@@ -400,7 +400,9 @@ export class Input implements TopicPartition {
       const validMs = this.plan.isUnordered ? Math.max(this.#validMs, ms) : this.#validMs
       const isDelayed =
         validMs < ms - JUMP_MS && this.#witnessedMs(this.record, validMs) >= ms - JUMP_MS
-      const timeMs = this.plan.hasOutliers && !hasFailed && !isDelayed ? validMs : -1
+      // A record that fails has raised the place like any other, unless it is an outlier.
+      const isIgnored = isDelayed || (hasFailed && validMs > ms)
+      const timeMs = this.plan.hasOutliers && !isIgnored ? validMs : -1
       const isFuture = timeMs > ms && this.#wasFuture(timeMs, this.arrivedMs)
       const aheadMs = isFuture ? this.aheadMs(timeMs, this.plan.jumpMs) : 0
       if (aheadMs > 0) this.#deps.onFuture(this, this.record.offset, aheadMs)
