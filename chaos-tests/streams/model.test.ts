@@ -5,7 +5,7 @@ import { playModel } from './model/play.ts'
 
 const SEEDS = [
   47, 94, 720553, 136, 195, 243, 420, 555, 666, 777, 888, 999, 1132, 1382, 1538, 1977031524,
-  1935452213,
+  1935452213, 1935453194,
 ]
 
 describe('a random stream program', () => {

@@ -382,6 +382,13 @@ export class Input implements TopicPartition {
     return true
   }
 
+  /** After `readOn` has failed, whether a record that cannot be sorted stands before the reports. */
+  get hidesReports(): boolean {
+    return (
+      this.moment !== undefined && this.buffer !== undefined && this.#queue.reader !== undefined
+    )
+  }
+
   rewind(offset: number): void {
     this.buffer?.clear()
     this.#queue.rewind(offset)

@@ -5,7 +5,8 @@
  * Invariant: each stage of a lane does its work in the order of the stamps. Work starts only when
  * no input, no earlier lane and no earlier stage can still produce an earlier stamp from the
  * records that exist. Results that only leave the application are exempt, so that records do not
- * wait for them. `LaneProgress` holds how far the lane has come.
+ * wait for them. No window closes and no timer fires before the horizon has passed it.
+ * `LaneProgress` holds how far the lane has come.
  */
 import { assert } from '../../../base/assert.ts'
 import { Heap } from '../../../base/heap.ts'
@@ -36,6 +37,8 @@ export interface Worker {
   hasRoom(): boolean
   /** Whether a record with this place may start before the running calls have ended. */
   mayStart(placeMs: ProgressMs): boolean
+  /** Starts the calls that are held back for a batch, because a record waits for them. */
+  flush(): void
   /** Processes an input's current record. Returns false if it remains unprocessed. */
   process(input: Input): boolean
   /** Runs work that no current record causes. */
@@ -69,19 +72,29 @@ export class Stage {
     return hold
   }
 
-  /** Returns the earliest stamp that the stage can still pass on, if it is before `limit`. */
-  bound(limit: Stamp): Stamp {
+  /** The earliest stamp among the running calls. */
+  get held(): Stamp {
     while (this.#holds.peek()?.isReleased === true) this.#holds.pop()
-    let bound = earlier(limit, this.#holds.peek()?.stamp ?? END)
+    return this.#holds.peek()?.stamp ?? END
+  }
+
+  /**
+   * Returns the earliest stamp that the stage can still pass on, if it is before `limit`. Results
+   * that time causes count only if they are due before `horizon`.
+   */
+  bound(limit: Stamp, horizon = END): Stamp {
+    let bound = earlier(limit, this.held)
     bound = earlier(bound, this.inbox.peek()?.moment ?? END)
     for (const clock of this.clocks) {
-      if (clock.plan.isOrdered) bound = earlier(bound, clock.dueBefore(bound))
+      if (clock.plan.isOrdered) bound = earlier(bound, clock.dueBefore(earlier(bound, horizon)))
     }
     return bound
   }
 }
 
 type Source = Input | Waiting
+
+const NO_RESULT = { due: END, isCaused: false }
 
 export class Lane {
   readonly inputs: readonly Input[]
@@ -118,7 +131,7 @@ export class Lane {
 
   /** The time that the records or the horizon have reached. */
   get passedMs(): ProgressMs {
-    return this.#progress.passed.ms
+    return Math.max(this.#progress.horizon.ms, this.#progress.reached.ms)
   }
 
   get isDrained(): boolean {
@@ -155,8 +168,14 @@ export class Lane {
     if ('deliver' in source && source.isEarly(moment) && !this.inputs.some(hasRecord)) return false
     if (!this.#worker.mayStart(moment.ms)) return false
     if (this.#settledAt === undefined) {
-      const due = this.#dueBefore(moment)
-      if (due !== END) return this.inputs.some((one) => one.timeMs < due.ms && one.readOn())
+      const { due, isCaused } = this.#resultBefore(moment)
+      if (due !== END) {
+        const behind = this.inputs.filter(({ timeMs }) => timeMs < due.ms)
+        if (behind.some((one) => one.readOn())) return true
+        if (isCaused) this.#worker.flush()
+        // Time cannot advance until such a record has gone, so the result has to follow it.
+        if (isCaused || !behind.some((one) => one.hidesReports)) return false
+      }
       const isNewMs = moment.ms > progress.reached.ms
       const skipped = isNewMs ? this.#nextDue(this.#stages[0]!.clocks, moment) : undefined
       assert(skipped === undefined, 'the results that are due before a record have been emitted')
@@ -254,30 +273,44 @@ export class Lane {
     if (next === undefined && isBefore(limit, wanted)) this.#worker.onWanted(seenMs)
   }
 
-  /** Returns the stamp of an ordered result that precedes a record but must wait for time. */
-  #dueBefore(moment: Moment): Stamp {
-    const passed = this.#progress.passed
-    for (const { clocks } of this.#stages) {
+  /**
+   * Returns the stamp of an ordered result that precedes a record but must wait for time, or `END`.
+   * If a running call can still cause such a result, it returns the latest stamp that this can have.
+   */
+  #resultBefore(moment: Moment): { readonly due: Stamp; readonly isCaused: boolean } {
+    const { horizon } = this.#progress
+    if (this.#progress.covers(moment.ms) || !isBefore(horizon, moment)) return NO_RESULT
+    const limit = earlier(moment, { ms: moment.ms, tie: AFTER_PHASES })
+    let due = END
+    let canCause = false
+    for (let depth = this.#stages.length - 1; depth >= 0; depth--) {
+      const { clocks, held } = this.#stages[depth]!
+      const isHeld = isBefore(held, limit)
+      if (isHeld && canCause) return { due: limit, isCaused: true }
       for (const clock of clocks) {
-        const due = clock.plan.isOrdered ? clock.dueBefore(moment) : END
-        if (due !== END && !isBefore(due, passed)) return due
+        if (!clock.plan.isOrdered) continue
+        if (isHeld && clock.plan.node.calls !== undefined) return { due: limit, isCaused: true }
+        due = earlier(due, clock.dueBefore(limit))
+        canCause = true
       }
     }
-    return END
+    return { due, isCaused: false }
   }
 
   /** Fires the next results of a stage or takes a record from its inbox, whichever is earlier. */
   #stepAt(depth: number): boolean {
     const { clocks, inbox } = this.#stages[depth]!
     if (clocks.length === 0 && inbox.size === 0) return false
+    const { horizon } = this.#progress
     let limit = END
-    for (let at = 0; at < depth; at++) limit = this.#stages[at]!.bound(limit)
+    // A commit needs an empty inbox, so its records never wait for time.
+    for (let at = 0; at < depth; at++) limit = this.#stages[at]!.bound(limit, horizon)
     const first = inbox.peek()
     const isReady = first !== undefined && isBefore(first.moment, limit)
     if (isReady) limit = first.moment
     const clock = this.#nextDue(clocks, limit)
     if (clock !== undefined) return this.#fire(clocks, limit)
-    const to = earlier(this.#progress.horizon, limit)
+    const to = earlier(horizon, limit)
     for (const one of clocks) if (one.pass(to)) this.#worker.onTime()
     if (!isReady) return false
     assert(inbox.pop() === first, 'a stage takes its records in the order of their stamps')
@@ -287,8 +320,9 @@ export class Lane {
 
   #nextDue(clocks: readonly OperatorClock[], limit: Stamp): OperatorClock | undefined {
     let next: OperatorClock | undefined
+    limit = earlier(limit, this.#progress.horizon)
     for (const clock of clocks) {
-      const due = clock.dueBefore(earlier(limit, this.#passed(clock)))
+      const due = clock.dueBefore(limit)
       if (due === END) continue
       next = clock
       limit = due
@@ -296,16 +330,11 @@ export class Lane {
     return next
   }
 
-  /** A call can set a timer after later records have started. It then cannot wait for time. */
-  #passed({ plan }: OperatorClock): Stamp {
-    return plan.isOrdered ? this.#progress.passed : this.#progress.horizon
-  }
-
   #fire(clocks: readonly OperatorClock[], limit: Stamp): boolean {
     const clock = this.#nextDue(clocks, limit)
     if (clock === undefined || !this.#worker.hasRoom()) return false
     const due = clock.dueBefore(END)
-    assert(isBefore(due, earlier(limit, this.#passed(clock))), 'a result is not emitted early')
+    assert(isBefore(due, earlier(limit, this.#progress.horizon)), 'a result is not emitted early')
     this.#worker.run(undefined, () => clock.fire(due, this.#progress.seenMs))
     this.#worker.onTime()
     return true

@@ -292,6 +292,10 @@ export class Task implements StepsOwner, Worker {
     return placeMs <= this.#callsToMs
   }
 
+  flush(): void {
+    this.#steps.flush()
+  }
+
   run(moment: Moment | undefined, work: () => void): void {
     this.#hasTimePassed = this.#isCommitDue = true
     this.#steps.open(undefined, moment)

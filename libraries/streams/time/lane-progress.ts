@@ -48,11 +48,6 @@ export class LaneProgress {
     return this.#seenMs
   }
 
-  /** The later of the two frontiers. No result before it can wait for time any longer. */
-  get passed(): Stamp {
-    return later(this.#horizon, this.#reached)
-  }
-
   /** The stamp before which the lane has started all its work. */
   get startedTo(): Stamp {
     assert(!isBefore(this.#reached, this.#done), 'a record is started before it is done')
