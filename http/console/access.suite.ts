@@ -3,37 +3,27 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { SCHEMA_NOT_FOUND, SUBJECT_NOT_FOUND } from '../../libraries/schemas/rest-types.ts'
 import { startApiCluster } from '../testing/api-cluster.ts'
 import { TOKEN_AUDIENCE, TokenLogin } from '../testing/token-login.ts'
-import { CHROMIUM, launch, Tab } from './testing/browser.ts'
+import { type Tab, useBrowser } from './testing/browser.ts'
 import { DevCluster, paste } from './testing/dev-cluster.ts'
 
 describe('console: access', () => {
-  let browser: Awaited<ReturnType<typeof launch>>
   let cluster: DevCluster
   let tab: Tab
 
-  before(async function () {
-    if (CHROMIUM === undefined) skip(this, 'Chromium is not installed; set CHROMIUM to its path')
-    browser = await launch()
-  })
-  after(() => browser?.close())
-
-  /** Gives each test a new tab. A failure in a hook would skip the remaining tests. */
-  const test = (title: string, body: () => Promise<void>) =>
-    it(title, async () => {
-      tab = await Tab.open(browser, cluster.nodes[0]!.url)
-      await body().catch((error) => tab.fail(error))
-      await tab.close()
-    })
-
-  const reopen = async (...args: [string, Parameters<typeof Tab.open>[2]?]) => {
-    await tab.close()
-    tab = await Tab.open(browser, ...args)
-  }
+  const {
+    open: openTab,
+    reopen,
+    test,
+  } = useBrowser(
+    () => cluster.nodes[0]!.url,
+    (opened) => {
+      tab = opened
+    },
+  )
 
   const logIn = async (username: string, secret: string) => {
     await tab.fill('User name', username)
@@ -257,7 +247,7 @@ describe('console: access', () => {
     const open = await startApiCluster(1, { 'http.address': '0.0.0.0:0' })
     try {
       await open.client().topic('orders', { allowAutoTopicCreation: true })
-      tab = await Tab.open(browser, `${open.nodes[0]!.url}/`)
+      await openTab(`${open.nodes[0]!.url}/`)
       await tab.visit('')
       await tab.sees('1 of 1')
       await tab.follow('orders')

@@ -6,12 +6,10 @@
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
-import type { Browser } from 'playwright-core'
-import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { ApiClient } from '../testing/api-client.ts'
 import { SECTIONS } from './sections.ts'
-import { CHROMIUM, launch, Tab } from './testing/browser.ts'
+import { type Tab, useBrowser } from './testing/browser.ts'
 import { DevCluster } from './testing/dev-cluster.ts'
 import { startMailWorker } from './testing/mail-worker.ts'
 import { startRelay } from './testing/proxy.ts'
@@ -22,28 +20,15 @@ const SCREENSHOT_BYTES_MAX = 200_000
 const markup = (field: string) => `<img src=x onerror=alert(1)><b>${field}</b>"'/&amp;`
 
 describe('console', () => {
-  let browser: Browser
   let cluster: DevCluster
   let tab: Tab
 
-  before(async function () {
-    if (CHROMIUM === undefined) skip(this, 'Chromium is not installed; set CHROMIUM to its path')
-    browser = await launch()
-  })
-  after(() => browser?.close())
-
-  /** Gives each test a new tab. A failure in a hook would skip the remaining tests. */
-  const test = (title: string, body: () => Promise<void>) =>
-    it(title, async () => {
-      tab = await Tab.open(browser, cluster.nodes[0]!.url)
-      await body().catch((error) => tab.fail(error))
-      await tab.close()
-    })
-
-  const reopen = async (...args: [string, Parameters<typeof Tab.open>[2]?]) => {
-    await tab.close()
-    tab = await Tab.open(browser, ...args)
-  }
+  const { reopen, test } = useBrowser(
+    () => cluster.nodes[0]!.url,
+    (opened) => {
+      tab = opened
+    },
+  )
 
   const search = (filter: string) => tab.search('filter', filter)
 

@@ -3,14 +3,13 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { pauseQueue } from '../../libraries/client/admin/queues.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { ApiClient } from '../testing/api-client.ts'
 import { type ApiCluster, startApiCluster } from '../testing/api-cluster.ts'
 import { startQueues } from '../testing/failed-queues.ts'
-import { CHROMIUM, launch, Tab } from './testing/browser.ts'
+import { type Tab, useBrowser } from './testing/browser.ts'
 import { DevCluster, paste } from './testing/dev-cluster.ts'
 import { Shop } from './testing/shop.ts'
 
@@ -20,22 +19,16 @@ const BACKUP_RETRIES_MS = 150_000
 const numbers = (length: number) => Array.from({ length }, (_, at) => at)
 
 describe('console: outcomes', () => {
-  let browser: Awaited<ReturnType<typeof launch>>
   let url: string
   let api: ApiClient
   let tab: Tab
 
-  before(async function () {
-    if (CHROMIUM === undefined) skip(this, 'Chromium is not installed; set CHROMIUM to its path')
-    browser = await launch()
-  })
-  after(() => browser?.close())
-
-  const test = (title: string, body: () => Promise<void>) =>
-    it(title, async () => {
-      tab = await Tab.open(browser, url)
-      await tab.run(body)
-    })
+  const { reopen, test } = useBrowser(
+    () => url,
+    (opened) => {
+      tab = opened
+    },
+  )
 
   describe('with one node', () => {
     let cluster: ApiCluster
@@ -266,23 +259,23 @@ describe('console: outcomes', () => {
       const other = await startApiCluster(1, { 'http.schema.registry.url': registryUrl })
       try {
         await other.nodes[0]!.api.call('createTopic', { topic: 'fees', partitionCount: 1 })
-        const own = await Tab.open(browser, `${other.nodes[0]!.url}/`)
-        await own.run(async () => {
-          await own.visit('schemas')
-          await own.seesRow('fees-value', 'Avro')
-          await own.visit('topics/fees')
-          await own.press('Produce')
-          await own.page.getByLabel('Template').waitFor()
-          await own.choose('Value encoding', 'schema')
-          await own.fill('Value', '{"cents": 120}')
-          await own.sees('Produce a value of 7 bytes')
-          await own.sees('A command is shown only for')
-          await own.press('Produce')
-          await own.seesRow('"cents"', '120')
-          await own.search('filter', 'value.cents > 100')
-          await own.sees(/^1 match\./)
-          assert.equal((await own.export()).lines.length, 1)
-        })
+        await reopen(`${other.nodes[0]!.url}/`)
+        await tab.visit('schemas')
+        await tab.seesRow('fees-value', 'Avro')
+        await tab.visit('topics/fees')
+        await tab.press('Produce')
+        await tab.page.getByLabel('Template').waitFor()
+        await tab.choose('Value encoding', 'schema')
+        await tab.fill('Value', '{"cents": 120}')
+        await tab.sees('Produce a value of 7 bytes')
+        await tab.sees('A command is shown only for')
+        await tab.press('Produce')
+        await tab.seesRow('"cents"', '120')
+        await tab.search('filter', 'value.cents > 100')
+        await tab.sees(/^1 match\./)
+        assert.equal((await tab.export()).lines.length, 1)
+        // The page would report that its node has stopped.
+        await reopen(url)
       } finally {
         await other.stop()
       }

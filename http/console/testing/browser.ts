@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'
 import axe from 'axe-core'
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
+import { skip } from '../../../base/testing/skip.ts'
 
 const TIMEOUT_MS = 45_000
 /** A directory that receives a screenshot of each page that is checked for accessibility. */
@@ -19,6 +20,33 @@ export const CHROMIUM = [
 
 export function launch(): Promise<Browser> {
   return chromium.launch({ executablePath: CHROMIUM! })
+}
+
+/** Starts one browser for the enclosing suite, which is skipped without Chromium. */
+export function useBrowser(baseOf: () => string, onTab: (tab: Tab) => void) {
+  let browser: Browser
+  let tab: Tab
+  before(async function () {
+    if (CHROMIUM === undefined) skip(this, 'Chromium is not installed; set CHROMIUM to its path')
+    browser = await launch()
+  })
+  after(() => browser?.close())
+
+  const open = async (base: string, options?: BrowserContextOptions) => {
+    tab = await Tab.open(browser, base, options)
+    onTab(tab)
+  }
+  return {
+    open,
+    reopen: (...args: Parameters<typeof open>) => tab.close().then(() => open(...args)),
+    /** Gives a test a new tab. A failure in a hook would skip the remaining tests. */
+    test: (title: string, body: () => Promise<void>) =>
+      it(title, async () => {
+        await open(baseOf())
+        await body().catch((error: unknown) => tab.fail(error))
+        await tab.close()
+      }),
+  }
 }
 
 export class Tab {
@@ -146,12 +174,6 @@ export class Tab {
       .filter(({ impact }) => impact === 'serious' || impact === 'critical')
       .map(({ id, nodes }) => `${id}: ${nodes[0]!.html} ${nodes[0]!.failureSummary}`)
     assert.deepEqual(found, [], `${this.page.url()}\n${found.join('\n')}`)
-  }
-
-  /** Runs a test and closes the tab. The error of a failure has the text of the page. */
-  async run(body: () => Promise<void>): Promise<void> {
-    await body().catch((error: unknown) => this.fail(error))
-    await this.close()
   }
 
   /** Closes the tab, and throws an error that adds the page's text to `cause`. */
