@@ -22,7 +22,10 @@ async function startCounting(site: Site, isPunctual: boolean, options = {}): Pro
   let sum = 0
   const shop = app('shop', (t) => {
     t.stream(topicOf('orders'), options)
-      .filter((_, key) => key === 'a')
+      .filter((_, key) => {
+        if (key === 'failing') throw new RangeError('the order is not accepted')
+        return key === 'a'
+      })
       .window(tumbling(100, { grace: 0 }))
       .count('counts')
       .final()
@@ -80,22 +83,8 @@ describe('a past outlier in a replay into a running application', () => {
   for (const before of [['failing'], ['failing', 'failing'], ['other', 'failing'], ['other']]) {
     it(`waits for the next records, if it follows [${before}]`, () =>
       Site.play('replay', async (site) => {
-        for (const name of ['orders', 'dead']) await site.create(name, 1)
-        let sum = 0
-        const shop = app('shop', (t) => {
-          t.stream(topicOf('orders'), { deadLetter: 'dead' })
-            .filter((_, key) => {
-              if (key === 'failing') throw new RangeError('the order is not accepted')
-              return key === 'a'
-            })
-            .window(tumbling(100, { grace: 0 }))
-            .count('counts')
-            .final()
-            .each('note', {}, (count) => {
-              sum += count
-            })
-        })
-        await site.start('a', () => shop)
+        await site.create('dead', 1)
+        const sum = await startCounting(site, false, { deadLetter: 'dead' })
         const writes = [
           ...before.map((key, at) => recordsOf(site, 1, (at - before.length) * DAY_MS, 0, key)),
           recordsOf(site, 1, -DAY_MS / 2, 0, 'outlier'),
@@ -107,7 +96,7 @@ describe('a past outlier in a replay into a running application', () => {
           // Only the records before the outlier are given the time to pass the wait of 5 s.
           await site.runFor(before.includes(records[0]!.key) ? 7000 : 2000)
         }
-        assert.equal(sum, 5)
+        assert.equal(sum(), 5)
       }))
   }
 })
