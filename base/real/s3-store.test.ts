@@ -217,7 +217,7 @@ describe('base/real/s3-store', () => {
   })
 
   it('fails a put that is confirmed before its body was sent', async function () {
-    if (process.platform === 'win32') skip(this, 'Windows accepts a write of any size at once')
+    if (process.platform === 'win32') skip(this, 'Windows buffers a write of any size')
     server.removeAllListeners('request')
     server.on('request', (request, response) => {
       request.socket.pause()
