@@ -1,27 +1,80 @@
 import assert from 'node:assert/strict'
-import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../base/security/acls.ts'
+import { type Acl, OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../base/security/acls.ts'
 import { loadSettings } from '../../kafka/config/load.ts'
+import { AUTHORIZER } from '../../kafka/config/security.ts'
 import { type BrokerImage, EMPTY_IMAGE } from '../../kafka/metadata/image/image.ts'
-import { audiencesGrantedBy, audiencesIn } from './audiences.ts'
+import { audiencesIn, opensIn } from './audiences.ts'
+
+const read = (
+  principal: string,
+  resourceName: string,
+  permission: 'allow' | 'deny',
+  host = '*',
+) => ({
+  resourceType: RESOURCES.topic,
+  resourceName,
+  patternType: PATTERNS.prefixed,
+  principal,
+  host,
+  operation: OPERATIONS.read,
+  permissionType: PERMISSIONS[permission],
+})
+
+const SECURED = 'SASL_PLAINTEXT://127.0.0.1:9092'
+const MIXED = `${SECURED},PLAINTEXT://127.0.0.1:9094`
+
+/** Returns the test for a backup of another cluster, in one that has some ACLs and topics. */
+function opens(listeners: string, acls: Record<'present' | 'saved' | 'added', Acl[]>, has = '') {
+  const flags = {
+    'node.id': '1',
+    listeners,
+    'super.users': 'User:admin',
+    'sasl.enabled.mechanisms': 'SCRAM-SHA-512',
+    'authorizer.class.name': AUTHORIZER,
+  }
+  const image = {
+    ...EMPTY_IMAGE,
+    acls: new Map(acls.present.map((acl, at) => [String(at), acl])),
+    topics: new Map([[has, {}]]),
+  }
+  return opensIn(image as never, loadSettings({ flags }), { ...acls, isOwn: false })
+}
 
 describe('node/backup/audiences', () => {
+  const forAll = read('User:*', 'news', 'allow')
+
   it('infers from ACLs alone that all users could read, but not anonymous clients', () => {
-    const read = (principal: string, resourceName: string, permissionType: number) => ({
-      resourceType: RESOURCES.topic,
-      resourceName,
-      patternType: PATTERNS.prefixed,
-      principal,
-      host: '*',
-      operation: OPERATIONS.read,
-      permissionType,
-    })
-    const audiencesOf = audiencesGrantedBy([
-      read('User:*', 'news', PERMISSIONS.allow),
-      read('User:*', 'news-drafts', PERMISSIONS.deny),
-      read('User:ann', 'orders', PERMISSIONS.allow),
-    ])
-    const topics = ['news', 'news-drafts', 'orders', 'other']
-    assert.deepEqual(topics.map(audiencesOf), [['users'], [], [], []])
+    const saved = [forAll, read('User:ann', 'orders', 'allow')]
+    const acls = { present: [read('User:*', 'o', 'allow')], saved, added: saved }
+    const topics = ['news', 'orders', 'other'].map((name) => ({ name }))
+    assert.deepEqual(topics.map(opens(SECURED, acls)), [false, true, true])
+    assert.equal(opens(MIXED, acls)({ name: 'news' }), true)
+  })
+
+  it('judges what the restored ACLs add to a topic that was restored before them', () => {
+    for (const audiences of [{}, { audiences: ['users'] as const }]) {
+      const topic = { name: 'news', ...audiences }
+      const saved = [forAll]
+      assert.equal(opens(MIXED, { present: [], saved, added: saved }, 'news')(topic), true)
+      assert.equal(opens(MIXED, { present: saved, saved, added: [] }, 'news')(topic), false)
+      assert.equal(opens(SECURED, { present: [], saved, added: saved }, 'news')(topic), false)
+    }
+  })
+
+  it('finds a client that was denied a topic, and would read it like everyone else', () => {
+    for (const [principal, host] of [
+      ['User:bob'],
+      ['User:bob', '10.0.0.7'],
+      ['User:*', '10.0.0.7'],
+    ]) {
+      const denial = read(principal!, 'news-drafts', 'deny', host)
+      const acls = { present: [forAll], saved: [forAll, denial] }
+      const [without, within] = [[], [denial]].map((added) => opens(SECURED, { ...acls, added }))
+      assert.equal(without!({ name: 'news-drafts' }), true)
+      assert.equal(without!({ name: 'news' }), false)
+      assert.equal(within!({ name: 'news-drafts' }), false)
+      assert.equal(within!({ name: 'news-copy', sourceTopic: 'news-drafts' }), true)
+    }
   })
 
   it('does not take an open listener on loopback for a public one', () => {

@@ -14,7 +14,7 @@ import {
   restoredReplicas,
 } from '../../kafka/metadata/tier/restores.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
-import { audiencesGrantedBy, audiencesIn } from './audiences.ts'
+import { opensIn } from './audiences.ts'
 import type { BackupDeps } from './calls.ts'
 import {
   countGroups,
@@ -129,7 +129,12 @@ export async function prepareRestore(
         'encrypted them; add that key and run the restore again to get them',
     )
   }
-  const openedTopics = openedOf(deps, backup, topics, saved, records)
+  const acls = {
+    saved: saved.filter(isAcl),
+    added: records.filter(isAcl),
+    isOwn: tier.isOwn(backup),
+  }
+  const openedTopics = topics.filter(opensIn(image, view.settings, acls)).map(({ name }) => name)
   for (const name of openedTopics)
     warnings.push(`Topic ${name} may be protected, but this cluster would let everyone read it`)
   const count = (type: MetadataRecord['type']) => records.filter((one) => one.type === type).length
@@ -203,23 +208,4 @@ function checkTopic(deps: BackupDeps, backup: Summary, topic: SavedTopic): void 
   const rejection = decideRestoreTopic(deps.member.view(), deps, nameOf(backup), single).result
   if (rejection === undefined) return
   throw conflict(`Cannot create topic ${topic.name}: ${rejection.message}`)
-}
-
-/** Returns the pending topics that more clients could read here than in the backup's cluster. */
-function openedOf(
-  { member, tier }: BackupDeps,
-  backup: Summary,
-  topics: readonly SavedTopic[],
-  saved: readonly MetadataRecord[],
-  records: readonly MetadataRecord[],
-): string[] {
-  const { image, settings } = member.view()
-  const audiencesOf = audiencesIn(image, settings, records.filter(isAcl))
-  // If a backup of another cluster does not say who could read a topic, only its ACLs are known.
-  const assumedOf = tier.isOwn(backup) ? audiencesOf : audiencesGrantedBy(saved.filter(isAcl))
-  return topics.flatMap(({ name, sourceTopic = name, audiences }) => {
-    if (image.topics.has(name)) return []
-    const before = audiences ?? assumedOf(sourceTopic)
-    return audiencesOf(name).every((one) => before.includes(one)) ? [] : name
-  })
 }
