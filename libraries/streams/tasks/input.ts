@@ -142,7 +142,8 @@ export class Input implements TopicPartition {
     this.arrivedMs = deps.wallClock.nowMs()
     const clockMs = reachedMs !== -1 || plan.isSorted ? reachedMs : timeMs
     this.#clock = new PartitionClock(clockMs, deps.clock.nowMs(), this.arrivedMs, plan.jumpMs)
-    if (!plan.isSorted || (!this.isOwn && reachedMs !== -1)) this.#feed = new Feed(timeMs)
+    if (!plan.isSorted) this.#feed = new Feed(timeMs)
+    else if (!this.isOwn && reachedMs !== -1) this.#feed = new Feed(Math.max(timeMs, reachedMs))
   }
 
   /** The source nodes that read the topic: its stream or table, and one for each handler. */

@@ -45,6 +45,8 @@ interface Run {
   next: Run | undefined
 }
 
+const BEFORE_ALL: Rank = { ...START, offset: 0 }
+
 function precedes(a: Run, b: Run): boolean {
   return isBefore(a.moment, b.moment) || (a.offset < b.offset && !isBefore(b.moment, a.moment))
 }
@@ -148,6 +150,8 @@ export class SortBuffer {
     const run = this.#current
     if (run === undefined) {
       this.#isOvertaken = false
+      // The commit must tell that this record is processed, although it stays behind the held ones.
+      if (this.#oldest !== undefined) this.#last ??= BEFORE_ALL
       this.#queue.shift()
       return
     }
