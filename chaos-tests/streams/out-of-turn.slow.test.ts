@@ -16,6 +16,7 @@ import { Bench } from './model/bench.ts'
 import { KEYS, numbersIn } from './model/programs.ts'
 
 const WINDOW_MS = 10
+const FIRST_MS = 100
 const END_MS = 500
 const ONE = Buffer.from('1')
 const LOOP = numbersIn('loop')
@@ -75,7 +76,7 @@ const AFTER: Steps<string, Stream<string, string>> = {
 /** Returns the times of one partition, which are in order, and end with one that closes all. */
 function timesOf(random: SimRandom) {
   const length = random.between(0, 6)
-  const fromMs = 100 + random.below(100)
+  const fromMs = FIRST_MS + random.below(100)
   const times = Array.from({ length }, () => fromMs + random.below(3 * WINDOW_MS))
   return [...times.sort((a, b) => a - b), END_MS]
 }
@@ -95,15 +96,19 @@ async function play(seed: number) {
     }),
   )
   const expected = new Map()
-  const feeds = ['left', 'right'].flatMap((topic) => {
+  const isShared = before.includes('topic') && random.chance(0.5)
+  const feeds = ['left', 'right', ...(isShared ? [LOOP.name] : [])].flatMap((topic) => {
     return Array.from({ length: partitions }, (_, partition) => {
       const key = KEYS.find((one) => partitionForKey(Buffer.from(one), partitions) === partition)!
-      return timesOf(random).map((timestampMs) => {
+      const writes = [FIRST_MS, ...timesOf(random)].map((timestampMs) => {
         const line = `${key} before ${endOf(timestampMs)}`
         if (timestampMs < END_MS) expected.set(line, (expected.get(line) ?? 0) + 1)
         const value = Buffer.from(String(timestampMs))
         return () => bench.append(topic, { key: Buffer.from(key), value, timestampMs })
       })
+      // Time waits for another program in a shared topic only from its first record on.
+      writes.shift()!()
+      return writes
     })
   })
   // All this takes far less than `quiet`.
@@ -139,22 +144,45 @@ describe('a record that is written after its turn, but within quiet', () => {
     for (const seed of seeds(150)) await play(seed)
   })
 
-  it('is counted if another program writes it to a topic of the application', async () => {
-    const bench: Bench = new Bench(new SimRandom('loop'), 1, 1, () =>
-      app('counts', (t) => {
-        const context = { t, name: '', later: bench.later }
-        const stream = BEFORE['topic']!(t.stream(numbersIn('input')), context)
-        AFTER['keyBy']!(COUNTERS['window']!(stream, context), context).to(LINES)
-      }),
-    )
-    const writes = { input: [101, 102, END_MS], loop: [125, 126, END_MS] }
-    for (const at of [0, 1, 2]) {
-      for (const [topic, times] of Object.entries(writes)) {
-        bench.append(topic, { key: Buffer.from('a'), value: ONE, timestampMs: times[at]! })
-        for (let left = 3; left > 0; left--) await bench.round()
+  it('is counted once if another program writes it behind records that are held', async () => {
+    for (const seed of seeds(100)) {
+      const bench: Bench = new Bench(new SimRandom(`shared ${seed}`), 1, 1, () =>
+        app('counts', (t) => {
+          const context = { t, name: '', later: bench.later }
+          const stream = BEFORE['topic']!(t.stream(numbersIn('left')), context)
+          stream.to(numbersIn(LINES.name))
+        }),
+      )
+      const keys = Array.from({ length: 20 }, (_, at) => String(FIRST_MS + at))
+      for (const [at, key] of keys.entries()) {
+        const record = { key: Buffer.from(key), value: ONE, timestampMs: Number(key) }
+        bench.append(at % 2 === 0 ? 'left' : LOOP.name, record)
+        for (let left = 25; left > 0; left--) await bench.act()
+        if (at % 2 === 1) bench.crash()
       }
-    }
 
-    assert.deepEqual(await resultsOf(bench, 'it'), ['a before 110: 2', 'a before 130: 2'])
+      assert.deepEqual(await resultsOf(bench, `seed ${seed}`), keys, `seed ${seed}`)
+    }
+  })
+
+  it('does not make calls wait for each other while a partition is behind', async () => {
+    for (const name of Object.keys(COUNTERS)) {
+      let startedCount = 0
+      const later = () => new Promise<never>(() => startedCount++)
+      const bench = new Bench(new SimRandom(name), 1, 1, () =>
+        app('counts', (t) => {
+          const context = { t, name: 'first', later }
+          const stream = t.stream(numbersIn('left')).merge(t.stream(numbersIn('right')))
+          const called = name === 'timer' ? stream : BEFORE['mapAsync']!(stream, context)
+          AFTER['state']!(COUNTERS[name]!(called, context), context).to(LINES)
+        }),
+      )
+      for (const [at, key] of KEYS.entries())
+        bench.append('left', { key: Buffer.from(key), value: ONE, timestampMs: FIRST_MS + at })
+      for (let left = 5; left > 0; left--) await bench.round()
+      bench.crash()
+
+      assert.equal(startedCount, KEYS.length, name)
+    }
   })
 })

@@ -111,6 +111,8 @@ export interface Timing {
    * event time, and returns the lowest timestamp that the results still to come can have.
    */
   readonly outputs: Readonly<Record<string, (eventMs: EventMs) => EventMs>>
+  /** An output on which a record's result can also pass an earlier one that waits for time. */
+  readonly mixedPort?: string
 }
 
 /** What a function can learn about a record besides its key and value. */

@@ -275,7 +275,8 @@ export class Lane {
 
   /**
    * Returns the stamp of an ordered result that precedes a record but must wait for time, or `END`.
-   * If a running call can still cause such a result, it returns the latest stamp that this can have.
+   * If a running call can still cause one that the record could bypass, it returns the latest stamp
+   * that this can have.
    */
   #resultBefore(moment: Moment): { readonly due: Stamp; readonly isCaused: boolean } {
     const { horizon } = this.#progress
@@ -289,8 +290,9 @@ export class Lane {
       if (isHeld && canCause) return { due: limit, isCaused: true }
       for (const clock of clocks) {
         if (!clock.plan.isOrdered) continue
-        if (isHeld && clock.plan.node.calls !== undefined) return { due: limit, isCaused: true }
         due = earlier(due, clock.dueBefore(limit))
+        if (!clock.plan.isBypassed) continue
+        if (isHeld && clock.plan.node.calls !== undefined) return { due: limit, isCaused: true }
         canCause = true
       }
     }

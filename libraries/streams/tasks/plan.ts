@@ -6,8 +6,15 @@ import { UserError } from '../../../base/errors.ts'
 import type { Codec } from '../../client/topics/codec.ts'
 import { isExact } from '../../client/topics/own-key.ts'
 import { MAX_AHEAD_MS, QUIET_MS } from '../flow/source-options.ts'
-import { Dataflow, deadLetterOf, memoized, reachable, tablesOf } from '../graph/dataflow.ts'
-import { type Node, type Part, type Source, topicsOf } from '../graph/graph.ts'
+import {
+  Dataflow,
+  deadLetterOf,
+  memoized,
+  reachable,
+  type Taker,
+  tablesOf,
+} from '../graph/dataflow.ts'
+import { type Edge, type Node, type Part, type Source, topicsOf } from '../graph/graph.ts'
 import { isUnordered, type Stage, stagesOf } from '../graph/stages.ts'
 import { JUMP_MS } from '../time/partition-clock.ts'
 import { type EventMs, PHASES_MAX, type ProgressMs } from '../time/stamp.ts'
@@ -24,6 +31,8 @@ export interface ClockPlan {
   readonly eventMsAt: TimeMapping
   /** Whether its results reach an operator that is sensitive to their order. */
   readonly isOrdered: boolean
+  /** Whether records can also reach such an operator of its task without passing those results. */
+  readonly isBypassed: boolean
 }
 
 export interface InputPlan {
@@ -199,7 +208,26 @@ function clocksOf(
     const isOrdered =
       takers.some((taker) => flow.needsOrder(taker.node)) ||
       ('results' in outputs && flow.writtenBy(node).length > 0)
-    return { node, phase: String.fromCharCode(at + 1), eventMsAt: timeOf(node), isOrdered }
+    const phase = String.fromCharCode(at + 1)
+    const isBypassed = isOrdered && hasBypass(flow, node, takers)
+    return { node, phase, eventMsAt: timeOf(node), isOrdered, isBypassed }
+  })
+}
+
+/**
+ * Without a bypass, no later record can disturb the order of an operator's timed results: a topic
+ * sorts them, state is kept by key, and a handler fires a key's timer before that key's record.
+ */
+function hasBypass(flow: Dataflow, { timing }: Node, takers: readonly Taker[]): boolean {
+  if (takers.some(({ edge }) => edge.port === timing!.mixedPort)) return true
+  const after = reachable(
+    takers.map(({ node }) => node),
+    (one) => flow.takers(one).map(({ node }) => node),
+  )
+  const isInside = (edge: Edge) => after.has(edge.node) || takers.some((one) => one.edge === edge)
+  return flow.nodes.some((one) => {
+    if (tablesOf(one).some((table) => after.has(table) !== after.has(one))) return true
+    return after.has(one) && flow.needsOrder(one) && !one.inputs.every(isInside)
   })
 }
 

@@ -338,6 +338,7 @@ export function streamJoin(spec: JoinSpec): readonly [leftBuffer: Node, join: No
     store: stores.right,
     timing: {
       graceMs: spec.bounds.graceMs,
+      mixedPort: WITH_OUTER,
       outputs: {
         [WITH_OUTER]: (eventMs) => eventMs - outerLagMs,
         [unmatchedPort('left')]: (eventMs) => eventMs - stores.left.lagMs,
