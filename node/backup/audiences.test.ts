@@ -1,5 +1,9 @@
 import assert from 'node:assert/strict'
 import { type Acl, OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../base/security/acls.ts'
+import { Authorizer } from '../../base/security/authorizer.ts'
+import { SimRandom } from '../../base/sim/random.ts'
+import { assertCovered, seeds } from '../../base/testing/test-run.ts'
+import { ANONYMOUS } from '../../kafka/client-permissions.ts'
 import { loadSettings } from '../../kafka/config/load.ts'
 import { AUTHORIZER } from '../../kafka/config/security.ts'
 import { type BrokerImage, EMPTY_IMAGE } from '../../kafka/metadata/image/image.ts'
@@ -23,12 +27,18 @@ const read = (
 const SECURED = 'SASL_PLAINTEXT://127.0.0.1:9092'
 const MIXED = `${SECURED},PLAINTEXT://127.0.0.1:9094`
 
-/** Returns the test for a backup of another cluster, in one that has some ACLs and topics. */
-function opens(listeners: string, acls: Record<'present' | 'saved' | 'added', Acl[]>, has = '') {
+interface Case extends Record<'present' | 'saved' | 'added', Acl[]> {
+  readonly isOwn?: boolean | undefined
+  readonly allowsWithoutAcl?: boolean | undefined
+}
+
+/** Returns the test for a backup, in a cluster that has some ACLs and at most one topic. */
+function opens(listeners: string, { isOwn = false, allowsWithoutAcl, ...acls }: Case, has = '') {
   const flags = {
     'node.id': '1',
     listeners,
     'super.users': 'User:admin',
+    'allow.everyone.if.no.acl.found': String(allowsWithoutAcl === true),
     'sasl.enabled.mechanisms': 'SCRAM-SHA-512',
     'authorizer.class.name': AUTHORIZER,
   }
@@ -37,7 +47,7 @@ function opens(listeners: string, acls: Record<'present' | 'saved' | 'added', Ac
     acls: new Map(acls.present.map((acl, at) => [String(at), acl])),
     topics: new Map([[has, {}]]),
   }
-  return opensIn(image as never, loadSettings({ flags }), { ...acls, isOwn: false })
+  return opensIn(image as never, loadSettings({ flags }), { ...acls, isOwn })
 }
 
 describe('node/backup/audiences', () => {
@@ -75,6 +85,53 @@ describe('node/backup/audiences', () => {
       assert.equal(within!({ name: 'news-drafts' }), false)
       assert.equal(within!({ name: 'news-copy', sourceTopic: 'news-drafts' }), true)
     }
+  })
+
+  it('agrees with a comparison of what every client can read in both clusters', () => {
+    const hosts = ['127.0.0.1', '10.0.0.7']
+    const principals = ['User:*', ANONYMOUS, 'User:bob', 'User:admin']
+    const topic = 'news'
+    const verdicts = new Set<boolean>()
+    for (const seed of seeds(500)) {
+      const random = new SimRandom(`audiences ${seed}`)
+      const [saved, present] = [4, 2].map((most) => {
+        return Array.from({ length: random.between(0, most) }, () => {
+          const [principal, host] = [random.pick(principals), random.pick(['*', '*', ...hosts])]
+          // A permission of a user's own opens nothing.
+          const isDenied = principal === 'User:bob' || random.chance(0.3)
+          return read(principal, topic, isDenied ? 'deny' : 'allow', host)
+        })
+      }) as [Acl[], Acl[]]
+      const added = random.chance(0.5) ? saved : []
+      const [isOwn, allowsWithoutAcl, isMixed] = [0, 1, 2].map(() => random.chance(0.5))
+      const readersOf = (acls: Acl[], admitsAnonymous: boolean, isLenient: boolean) => {
+        const superUsers = new Set(['User:admin'])
+        const authorizer = new Authorizer({ superUsers, allowsWithoutAcl: isLenient })
+        for (const acl of acls) authorizer.add(acl)
+        const names = [
+          'User:eve',
+          'User:bob',
+          'User:admin',
+          ...(admitsAnonymous ? [ANONYMOUS] : []),
+        ]
+        return names.flatMap((principal) => {
+          return [...hosts, '10.0.0.8']
+            .filter((host) =>
+              authorizer.allows({ principal, host }, OPERATIONS.read, RESOURCES.topic, topic),
+            )
+            .map((host) => `${principal} ${host}`)
+        })
+      }
+      // Another cluster is taken to have been secure.
+      const before = readersOf(saved, isOwn! && isMixed!, isOwn! && allowsWithoutAcl!)
+      const after = readersOf([...present, ...added], isMixed!, allowsWithoutAcl!)
+      const isOpened = after.some((one) => !before.includes(one))
+      const listeners = isMixed ? `${SECURED},PLAINTEXT://:9094` : SECURED
+      const test = opens(listeners, { present, saved, added, isOwn, allowsWithoutAcl })
+      assert.equal(test({ name: topic }), isOpened, `seed ${seed}`)
+      verdicts.add(isOpened)
+    }
+    assertCovered(verdicts.size === 2, 'some restores open the topic, and some do not')
   })
 
   it('does not take an open listener on loopback for a public one', () => {

@@ -1,8 +1,16 @@
 /** Finds out who can read a topic without a permission of their own, so a restore can compare. */
 
 import { isLoopbackHost } from '../../base/address.ts'
-import { type Acl, OPERATIONS, PERMISSIONS, RESOURCES } from '../../base/security/acls.ts'
-import { Authorizer, type AuthorizerOptions } from '../../base/security/authorizer.ts'
+import {
+  type Acl,
+  EVERYONE,
+  OPERATIONS,
+  PERMISSIONS,
+  RESOURCES,
+  WILDCARD,
+} from '../../base/security/acls.ts'
+import { Authorizer, type AuthorizerOptions, type Subject } from '../../base/security/authorizer.ts'
+import { normalAddress } from '../../base/security/quotas.ts'
 import { ANONYMOUS } from '../../kafka/client-permissions.ts'
 import { nodeSecurity } from '../../kafka/config/node-security.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
@@ -21,40 +29,53 @@ const SSL = 1
 /** No ACL can name this principal. */
 const STRANGER = 'User:'
 
-interface Client {
-  readonly principal: string
-  readonly host: string
-}
+type MayRead = (client: Subject, topic: string) => boolean
 
-type MayRead = (client: Client, topic: string) => boolean
-
-const ANY_USER: Client = { principal: STRANGER, host: '' }
-const ANY_ANONYMOUS: Client = { principal: ANONYMOUS, host: '' }
-
-function readersOf(acls: readonly Acl[], options: AuthorizerOptions | undefined): MayRead {
+function readersOf(acls: Iterable<Acl>, options: AuthorizerOptions | undefined): MayRead {
   if (options === undefined) return () => true
   const authorizer = new Authorizer(options)
   for (const acl of acls) authorizer.add(acl)
   return (client, topic) => authorizer.allows(client, OPERATIONS.read, RESOURCES.topic, topic)
 }
 
-const readersIn = (image: MetadataImage, settings: Settings, added: readonly Acl[]) =>
-  readersOf([...image.acls.values(), ...added], nodeSecurity(settings).authorization)
-
 /** Returns who may read because of these ACLs, whatever the settings are. */
 const grantedBy = (acls: readonly Acl[]) =>
   readersOf(acls, { superUsers: new Set(), allowsWithoutAcl: false })
 
-/** Returns the audiences of any topic, once the cluster also has the `added` ACLs. */
+const principalOf = (audience: Audience) => (audience === 'users' ? STRANGER : ANONYMOUS)
+const isDenial = ({ permissionType }: Acl) => permissionType === PERMISSIONS.deny
+
+/** Returns the audiences that can read a topic from any host. */
 export function audiencesIn(
   image: MetadataImage,
   settings: Settings,
-  added: readonly Acl[] = [],
 ): (topic: string) => Audience[] {
-  const mayRead = readersIn(image, settings, added)
+  const mayRead = readersOf(image.acls.values(), nodeSecurity(settings).authorization)
   const admitted = admittedBy(image, settings)
   return (topic) =>
-    admitted.filter((one) => mayRead(one === 'users' ? ANY_USER : ANY_ANONYMOUS, topic))
+    admitted.filter((one) => mayRead({ principal: principalOf(one), host: '' }, topic))
+}
+
+/** Stands for all the clients of an audience that the ACLs treat alike. */
+interface Member extends Subject {
+  readonly audience: Audience
+}
+
+/** Returns a member of each audience for each host that the ACLs name, and the denied users. */
+function membersOf(audiences: readonly Audience[], acls: readonly Acl[], saved: readonly Acl[]) {
+  const isBroad = ({ principal }: Acl) => principal === EVERYONE || principal === ANONYMOUS
+  const hostOf = ({ host }: Acl) => (host === WILDCARD ? '' : (normalAddress(host) ?? host))
+  const hosts = [...new Set(['', ...[...acls, ...saved].filter(isBroad).map(hostOf)])]
+  const broad = audiences.flatMap((audience): Member[] => {
+    const from = hosts.filter((host) => audience !== 'local' || !host || isLoopbackHost(host))
+    return from.map((host) => ({ audience, principal: principalOf(audience), host }))
+  })
+  const denied = saved.flatMap((acl): Member[] => {
+    if (!isDenial(acl) || isBroad(acl)) return []
+    const from = acl.host === WILDCARD ? hosts : [hostOf(acl)]
+    return from.map((host) => ({ audience: 'users', principal: acl.principal, host }))
+  })
+  return [...broad, ...denied]
 }
 
 interface Restore {
@@ -80,26 +101,32 @@ export function opensIn(
   settings: Settings,
   { saved, added, isOwn }: Restore,
 ): (topic: RestoredTopic) => boolean {
-  const [audiencesNow, audiencesAfter] = [[], added].map((acls) =>
-    audiencesIn(image, settings, acls),
-  )
-  const willRead = readersIn(image, settings, added)
+  const { authorization } = nodeSecurity(settings)
+  const present = [...image.acls.values()]
+  const readsNow = readersOf(present, authorization)
+  const willRead = readersOf([...present, ...added], authorization)
+  const readHere = readersOf(saved, authorization)
   const wasGranted = grantedBy(saved)
-  const denials = saved.filter(({ permissionType }) => permissionType === PERMISSIONS.deny)
-  const wasDenied = grantedBy(denials.map((acl) => ({ ...acl, permissionType: PERMISSIONS.allow })))
-  const denied = denials.map(({ principal, host }) => {
-    return { principal: principal === 'User:*' ? STRANGER : principal, host }
-  })
-  return ({ name, sourceTopic = name, audiences }) => {
-    const now = image.topics.has(name) ? audiencesNow!(name) : []
-    const gained = audiencesAfter!(name).filter((one) => !now.includes(one))
-    if (gained.length === 0) return false
-    if (denied.some((one) => wasDenied(one, sourceTopic) && willRead(one, name))) return true
-    // If a backup of another cluster does not say who could read a topic, only its ACLs are known.
-    const granted: Audience[] = wasGranted(ANY_USER, sourceTopic) ? ['users'] : []
-    const before = audiences ?? (isOwn ? audiencesAfter!(sourceTopic) : granted)
-    return gained.some((one) => !before.includes(one))
+  const wasDenied = grantedBy(
+    saved.filter(isDenial).map((acl) => ({ ...acl, permissionType: PERMISSIONS.allow })),
+  )
+  const couldRead = (one: Member, topic: string, audiences: readonly Audience[] | undefined) => {
+    if (audiences === undefined && isOwn) return readHere(one, topic)
+    const isSuperUser = authorization?.superUsers.has(one.principal) === true
+    if (isSuperUser && one.audience === 'users') return true
+    if (!isSuperUser && wasDenied(one, topic)) return false
+    if (audiences?.includes(one.audience)) return true
+    // An ACL alone does not tell whether its cluster let anonymous clients connect.
+    return wasGranted(one, topic) && (one.audience === 'users' || (isOwn && one.host !== ''))
   }
+  const members = membersOf(admittedBy(image, settings), present, saved)
+  return ({ name, sourceTopic = name, audiences }) =>
+    members.some((one) => {
+      const likeAll = { principal: principalOf(one.audience), host: one.host }
+      if (!willRead(likeAll, name) || !willRead(one, name)) return false
+      if (image.topics.has(name) && readsNow(one, name)) return false
+      return !couldRead(one, sourceTopic, audiences)
+    })
 }
 
 function admittedBy({ brokers }: MetadataImage, settings: Settings): Audience[] {
