@@ -135,7 +135,11 @@ export const topologies: fc.Arbitrary<Topology> = fc
     else for (const one of drafts) operators.add(one)
     operators.end()
     // A foreign-key join skips the results of a row that changes again before they are ready.
-    const canBatch = !operators.all.some(({ kind }) => kind === 'joinBy' || kind === 'leftJoinBy')
+    // The unmatched records of a join wait for its other topic, so a batch's results can pass them.
+    const canBatch = !operators.all.some(({ kind }) => {
+      if (kind === 'leftJoin' || kind === 'outerJoin') return operators.topics.length > 1
+      return kind === 'joinBy' || kind === 'leftJoinBy'
+    })
     let timestampMs = 30
     const taken = steps.slice(0, Math.floor(COMBINATIONS_MAX ** (1 / operators.degree)))
     const records = taken.map(({ source, key, value, step, isTriedInVain, after }): InputRecord => {
