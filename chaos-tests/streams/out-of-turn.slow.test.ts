@@ -144,24 +144,29 @@ describe('a record that is written after its turn, but within quiet', () => {
     for (const seed of seeds(150)) await play(seed)
   })
 
-  it('is counted once if another program writes it behind records that are held', async () => {
-    for (const seed of seeds(100)) {
-      const bench: Bench = new Bench(new SimRandom(`shared ${seed}`), 1, 1, () =>
-        app('counts', (t) => {
-          const context = { t, name: '', later: bench.later }
-          const stream = BEFORE['topic']!(t.stream(numbersIn('left')), context)
-          stream.to(numbersIn(LINES.name))
-        }),
-      )
-      const keys = Array.from({ length: 20 }, (_, at) => String(FIRST_MS + at))
-      for (const [at, key] of keys.entries()) {
-        const record = { key: Buffer.from(key), value: ONE, timestampMs: Number(key) }
-        bench.append(at % 2 === 0 ? 'left' : LOOP.name, record)
-        for (let left = 25; left > 0; left--) await bench.act()
-        if (at % 2 === 1) bench.crash()
-      }
+  it('is kept once if another program writes it behind records that are held', async () => {
+    for (const seed of seeds(50)) {
+      for (const isTable of [false, true]) {
+        const random = new SimRandom(`shared ${seed}`)
+        const bench = new Bench(random.split('schedule'), 1, 1, () =>
+          app('counts', (t) => {
+            t.stream(numbersIn('left')).to(LOOP)
+            if (isTable) t.table('rows', LOOP)
+            else t.stream(LOOP).to(numbersIn(LINES.name))
+          }),
+        )
+        const keys = Array.from({ length: random.between(2, 8) }, (_, at) => String(FIRST_MS + at))
+        for (const [at, key] of keys.entries()) {
+          const record = { key: Buffer.from(key), value: ONE, timestampMs: Number(key) }
+          bench.append(at % 2 === 0 ? 'left' : LOOP.name, record)
+          await bench.round(random.chance(0.3))
+          if (random.chance(0.5)) bench.crash()
+        }
 
-      assert.deepEqual(await resultsOf(bench, `seed ${seed}`), keys, `seed ${seed}`)
+        const lines = await resultsOf(bench, `seed ${seed}`)
+        const rows = await Array.fromAsync(bench.stores.get('rows-0')?.entries() ?? [])
+        assert.deepEqual(isTable ? rows.map(([key]) => key) : lines, keys, `seed ${seed}`)
+      }
     }
   })
 

@@ -225,15 +225,17 @@ async function backfillOf(
   return { rows, takers }
 }
 
-/** Restores a table as of its committed offset, from its changelog or else from its topic. */
+/** Restores a table as of its committed position, from its changelog or else from its topic. */
 async function loadTable(access: StoreAccess, app: Definition, store: Store, position: Position) {
-  const { partition, offset } = position
+  // The task skips the records that it has processed ahead of the committed offset.
+  const { partition, processed } = position
+  const offset = processed?.toOffset ?? position.offset
   const changelog = access.backupOf(store)
   const source = topicSourceOf(store, access.waiter)
   if (changelog === undefined) return { committed: await access.open(source, partition, offset) }
   const backup = { name: store.name, changelog }
   // The changelog can have the rows of an earlier topic of this name, whose offsets are gone.
-  if (offset === 0) return loadWithStaleRows(access, source, backup, partition)
+  if (position.offset === 0) return loadWithStaleRows(access, source, backup, partition)
   if (await hasCurrentChangelog(access, store, position)) {
     if (!(await access.mayLackTombstones?.(source, position)))
       return { committed: await access.open(backup, partition) }

@@ -47,6 +47,8 @@ export class Bench {
   readonly partitions: number
   /** Counts the records that have been written or processed, without watermarks. */
   activityCount = 0
+  /** The last copy that was opened of each store, as `NAME-PARTITION`. */
+  readonly stores = new Map<string, MemoryStore>()
   /** The calls that have started. Each ends when it is called. */
   readonly #calls: (() => void)[] = []
   readonly #random: SimRandom
@@ -131,12 +133,12 @@ export class Bench {
     tasks.tick()
   }
 
-  /** Lets every instance do all that it can. */
-  async round(): Promise<void> {
+  /** Lets every instance do all that it can, perhaps without seeing the commits of other tasks. */
+  async round(seesCommits = true): Promise<void> {
     for (let at = 0; at < this.#instances.length; at++) {
       const instance = await this.#open(at)
       const { tasks } = instance
-      tasks.observe([...this.#committed.values()])
+      if (seesCommits) tasks.observe([...this.#committed.values()])
       for (const input of tasks.partitions) this.#fetch(tasks, input, Infinity)
       tasks.tick()
       do {
@@ -260,6 +262,7 @@ export class Bench {
 
   readonly #restore = async (source: StoreSource, partition: number, end = Infinity) => {
     const rows = new MemoryStore()
+    this.stores.set(`${source.name}-${partition}`, rows)
     for (const record of this.#logOf({ topic: source.changelog, partition }).slice(0, end)) {
       if (record === undefined) continue
       const { key, value, timestampMs, headers } = record
