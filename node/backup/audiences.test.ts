@@ -24,6 +24,14 @@ const read = (
   permissionType: PERMISSIONS[permission],
 })
 
+const ROLE = 'Role:temps'
+const MEMBERSHIP: Acl = {
+  ...read('User:bob', ROLE, 'allow'),
+  resourceType: RESOURCES.user,
+  patternType: PATTERNS.literal,
+  operation: OPERATIONS.all,
+}
+
 const SECURED = 'SASL_PLAINTEXT://127.0.0.1:9092'
 const MIXED = `${SECURED},PLAINTEXT://127.0.0.1:9094`
 
@@ -89,7 +97,7 @@ describe('node/backup/audiences', () => {
 
   it('agrees with a comparison of what every client can read in both clusters', () => {
     const hosts = ['127.0.0.1', '10.0.0.7']
-    const principals = ['User:*', ANONYMOUS, 'User:bob', 'User:admin']
+    const principals = ['User:*', ANONYMOUS, 'User:bob', 'User:admin', ROLE]
     const topic = 'news'
     const verdicts = new Set<boolean>()
     for (const seed of seeds(500)) {
@@ -98,7 +106,8 @@ describe('node/backup/audiences', () => {
         return Array.from({ length: random.between(0, most) }, () => {
           const [principal, host] = [random.pick(principals), random.pick(['*', '*', ...hosts])]
           // A permission of a user's own opens nothing.
-          const isDenied = principal === 'User:bob' || random.chance(0.3)
+          const isDenied = ['User:bob', ROLE].includes(principal) || random.chance(0.3)
+          if (principal === 'User:bob' && random.chance(0.5)) return { ...MEMBERSHIP, host }
           return read(principal, topic, isDenied ? 'deny' : 'allow', host)
         })
       }) as [Acl[], Acl[]]
@@ -122,8 +131,13 @@ describe('node/backup/audiences', () => {
             .map((host) => `${principal} ${host}`)
         })
       }
-      // Another cluster is taken to have been secure.
       const before = readersOf(saved, isOwn! && isMixed!, isOwn! && allowsWithoutAcl!)
+      // In another cluster, anonymous clients are taken to have had only the ACLs that name them.
+      const named = saved.filter(
+        (acl) => acl.principal !== 'User:*' || acl.permissionType === PERMISSIONS.deny,
+      )
+      if (!isOwn)
+        before.push(...readersOf(named, true, false).filter((one) => one.startsWith(ANONYMOUS)))
       const after = readersOf([...present, ...added], isMixed!, allowsWithoutAcl!)
       const isOpened = after.some((one) => !before.includes(one))
       const listeners = isMixed ? `${SECURED},PLAINTEXT://:9094` : SECURED

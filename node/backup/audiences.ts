@@ -9,7 +9,12 @@ import {
   RESOURCES,
   WILDCARD,
 } from '../../base/security/acls.ts'
-import { Authorizer, type AuthorizerOptions, type Subject } from '../../base/security/authorizer.ts'
+import {
+  Authorizer,
+  type AuthorizerOptions,
+  ROLE,
+  type Subject,
+} from '../../base/security/authorizer.ts'
 import { normalAddress } from '../../base/security/quotas.ts'
 import { ANONYMOUS } from '../../kafka/client-permissions.ts'
 import { nodeSecurity } from '../../kafka/config/node-security.ts'
@@ -43,6 +48,7 @@ const grantedBy = (acls: readonly Acl[]) =>
   readersOf(acls, { superUsers: new Set(), allowsWithoutAcl: false })
 
 const principalOf = (audience: Audience) => (audience === 'users' ? STRANGER : ANONYMOUS)
+const isMembership = ({ resourceType }: Acl) => resourceType === RESOURCES.user
 const isDenial = ({ permissionType }: Acl) => permissionType === PERMISSIONS.deny
 
 /** Returns the audiences that can read a topic from any host. */
@@ -61,21 +67,21 @@ interface Member extends Subject {
   readonly audience: Audience
 }
 
-/** Returns a member of each audience for each host that the ACLs name, and the denied users. */
-function membersOf(audiences: readonly Audience[], acls: readonly Acl[], saved: readonly Acl[]) {
-  const isBroad = ({ principal }: Acl) => principal === EVERYONE || principal === ANONYMOUS
-  const hostOf = ({ host }: Acl) => (host === WILDCARD ? '' : (normalAddress(host) ?? host))
-  const hosts = [...new Set(['', ...[...acls, ...saved].filter(isBroad).map(hostOf)])]
-  const broad = audiences.flatMap((audience): Member[] => {
+/** Returns a stranger of each audience, for each host that the ACLs name and for any other. */
+function strangersOf(audiences: readonly Audience[], acls: readonly Acl[]): Member[] {
+  const named = acls.flatMap(({ host }) => (host === WILDCARD ? [] : (normalAddress(host) ?? host)))
+  const hosts = [...new Set(['', ...named])]
+  return audiences.flatMap((audience) => {
     const from = hosts.filter((host) => audience !== 'local' || !host || isLoopbackHost(host))
     return from.map((host) => ({ audience, principal: principalOf(audience), host }))
   })
-  const denied = saved.flatMap((acl): Member[] => {
-    if (!isDenial(acl) || isBroad(acl)) return []
-    const from = acl.host === WILDCARD ? hosts : [hostOf(acl)]
-    return from.map((host) => ({ audience: 'users', principal: acl.principal, host }))
-  })
-  return [...broad, ...denied]
+}
+
+/** Returns the users whom the ACLs may deny something, by their name or through a role. */
+function deniableUsersOf(acls: readonly Acl[]): string[] {
+  const names = acls.flatMap((acl) => (isDenial(acl) || isMembership(acl) ? acl.principal : []))
+  const isUser = (name: string) => !name.startsWith(ROLE) && name !== EVERYONE && name !== ANONYMOUS
+  return [...new Set(names)].filter(isUser)
 }
 
 interface Restore {
@@ -107,8 +113,12 @@ export function opensIn(
   const willRead = readersOf([...present, ...added], authorization)
   const readHere = readersOf(saved, authorization)
   const wasGranted = grantedBy(saved)
+  const wasNamed = grantedBy(saved.filter((acl) => acl.principal !== EVERYONE))
   const wasDenied = grantedBy(
-    saved.filter(isDenial).map((acl) => ({ ...acl, permissionType: PERMISSIONS.allow })),
+    saved.flatMap((acl) => {
+      if (isMembership(acl)) return acl
+      return isDenial(acl) ? { ...acl, permissionType: PERMISSIONS.allow } : []
+    }),
   )
   const couldRead = (one: Member, topic: string, audiences: readonly Audience[] | undefined) => {
     if (audiences === undefined && isOwn) return readHere(one, topic)
@@ -116,17 +126,22 @@ export function opensIn(
     if (isSuperUser && one.audience === 'users') return true
     if (!isSuperUser && wasDenied(one, topic)) return false
     if (audiences?.includes(one.audience)) return true
-    // An ACL alone does not tell whether its cluster let anonymous clients connect.
-    return wasGranted(one, topic) && (one.audience === 'users' || (isOwn && one.host !== ''))
+    if (one.audience === 'users' || (isOwn && one.host !== '')) return wasGranted(one, topic)
+    // An ACL for everyone does not tell whether its cluster let anonymous clients connect.
+    return (audiences === undefined || one.host !== '') && wasNamed(one, topic)
   }
-  const members = membersOf(admittedBy(image, settings), present, saved)
-  return ({ name, sourceTopic = name, audiences }) =>
-    members.some((one) => {
-      const likeAll = { principal: principalOf(one.audience), host: one.host }
-      if (!willRead(likeAll, name) || !willRead(one, name)) return false
-      if (image.topics.has(name) && readsNow(one, name)) return false
-      return !couldRead(one, sourceTopic, audiences)
+  const strangers = strangersOf(admittedBy(image, settings), [...present, ...saved])
+  const users = deniableUsersOf(saved)
+  return ({ name, sourceTopic = name, audiences }) => {
+    const isNew = (one: Member) =>
+      !(image.topics.has(name) && readsNow(one, name)) && !couldRead(one, sourceTopic, audiences)
+    return strangers.some((stranger) => {
+      if (!willRead(stranger, name)) return false
+      const alike = stranger.audience === 'users' ? users : []
+      const named = alike.map((principal) => ({ ...stranger, principal }))
+      return isNew(stranger) || named.some((one) => willRead(one, name) && isNew(one))
     })
+  }
 }
 
 function admittedBy({ brokers }: MetadataImage, settings: Settings): Audience[] {
