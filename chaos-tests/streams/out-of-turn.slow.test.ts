@@ -150,7 +150,8 @@ describe('a record that is written after its turn, but within quiet', () => {
         const random = new SimRandom(`shared ${seed}`)
         const bench = new Bench(random.split('schedule'), 1, 1, () =>
           app('counts', (t) => {
-            t.stream(numbersIn('left')).to(LOOP)
+            // A table has no changelog if its writer is not declared.
+            t.each('copy', numbersIn('left'), {}, (value, { key, send }) => send(LOOP, key, value))
             if (isTable) t.table('rows', LOOP)
             else t.stream(LOOP).to(numbersIn(LINES.name))
           }),
@@ -168,6 +169,40 @@ describe('a record that is written after its turn, but within quiet', () => {
         assert.deepEqual(isTable ? rows.map(([key]) => key) : lines, keys, `seed ${seed}`)
       }
     }
+  })
+
+  it('leaves a table the same rows, if the next release looks them up', async () => {
+    const releaseOf = (isNext: boolean) => () =>
+      app('rows', (t) => {
+        // The first release never finishes its call, so the application's later rows are held.
+        t.stream(numbersIn('slow'))
+          .mapAsync('calls', (value) => (isNext ? value : new Promise<never>(() => {})))
+          .to(LOOP)
+        t.stream(numbersIn('left')).to(LOOP)
+        const rows = t.table('rows', LOOP)
+        if (!isNext) return
+        t.stream(numbersIn('right'))
+          .leftLookup(rows, (timeMs, row) => `at ${timeMs}: ${row}`)
+          .to(LINES, (line) => line)
+      })
+    const bench = new Bench(new SimRandom('rows'), 1, 1, releaseOf(false))
+    const write = (topic: string, timestampMs: number) => {
+      const key = Buffer.from(timestampMs < 140 ? 'other' : 'own')
+      bench.append(topic, { key, value: Buffer.from(String(timestampMs)), timestampMs })
+    }
+    for (const [topic, timeMs] of Object.entries({ slow: 150, left: 300, [LOOP.name]: 120 })) {
+      write(topic, timeMs)
+      for (let left = 5; left > 0; left--) await bench.round()
+    }
+    bench.crash()
+    bench.build = releaseOf(true)
+    for (const timeMs of [130, 140, 400]) write('right', timeMs)
+
+    assert.deepEqual(await resultsOf(bench, 'it'), [
+      'at 130: 120',
+      'at 140: undefined',
+      'at 400: 300',
+    ])
   })
 
   it('does not make calls wait for each other while a partition is behind', async () => {

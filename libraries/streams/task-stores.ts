@@ -235,7 +235,8 @@ async function loadTable(access: StoreAccess, app: Definition, store: Store, pos
   if (changelog === undefined) return { committed: await access.open(source, partition, offset) }
   const backup = { name: store.name, changelog }
   // The changelog can have the rows of an earlier topic of this name, whose offsets are gone.
-  if (position.offset === 0) return loadWithStaleRows(access, source, backup, partition)
+  if (position.offset === 0 && (offset === 0 || position.loggedAs === store.name))
+    return loadWithStaleRows(access, source, backup, partition)
   if (await hasCurrentChangelog(access, store, position)) {
     if (!(await access.mayLackTombstones?.(source, position)))
       return { committed: await access.open(backup, partition) }

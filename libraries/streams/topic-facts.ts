@@ -4,7 +4,7 @@ import { topicExists } from '../client/admin/setup.ts'
 import { topicSetting } from '../client/admin/topic-setting.ts'
 import type { Cluster } from '../client/cluster.ts'
 import type { FetchedBatches } from '../client/fetched-batches.ts'
-import { changelogOf, type Definition, hasDependents, inputsOf } from './graph/definition.ts'
+import { changelogOf, type Definition, inputsOf, needsChangelog } from './graph/definition.ts'
 import { type PartitionerName, placedTopicsOf } from './graph/partitioners.ts'
 import { internalTopicsOf, ROW_BYTES_MIN, rowTopicsOf, type TopicFacts } from './graph/topics.ts'
 import { trySetting } from './internal-topic.ts'
@@ -87,7 +87,7 @@ export class ClusterTopics implements TopicFacts {
   }
 
   backupOf(store: Store): string | undefined {
-    const isNeeded = !this.#compacted.has(store.changelog) || hasDependents(this.#app, store)
+    const isNeeded = !this.#compacted.has(store.changelog) || needsChangelog(this.#app, store)
     return isNeeded ? changelogOf(this.#app.name, store.name) : undefined
   }
 

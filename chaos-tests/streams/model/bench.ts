@@ -13,7 +13,7 @@ import type { ProducerRecord } from '../../../libraries/client/producer-record.t
 import {
   changelogOf,
   type Definition,
-  hasDependents,
+  needsChangelog,
 } from '../../../libraries/streams/graph/definition.ts'
 import { topicsOf } from '../../../libraries/streams/graph/graph.ts'
 import { metadataOf, progressIn } from '../../../libraries/streams/offset-metadata.ts'
@@ -205,7 +205,7 @@ export class Bench {
     known?.tasks.close()
     const app = known === undefined ? this.build() : this.#apps.get(known)!
     const backupOf = (store: Store) =>
-      hasDependents(app, store) ? changelogOf(app.name, store.name) : undefined
+      needsChangelog(app, store) ? changelogOf(app.name, store.name) : undefined
     const tasks = new Tasks(app, {
       clock: this.clock,
       wallClock: this.clock.wallClock,

@@ -2,6 +2,7 @@
 
 import type { Reader } from '../../client/keep-alive/activity.ts'
 import type { Store } from '../stores/store.ts'
+import { isDeclared } from './dataflow.ts'
 import { type Node, type Part, type Source, topicsOf } from './graph.ts'
 import type { ValueGuard } from './value-guard.ts'
 
@@ -38,13 +39,15 @@ export function isPinned({ parts }: Definition, topic: string): boolean {
 }
 
 /**
- * Whether other operators depend on the rows of a table that is read from a topic. Compaction
- * removes the rows that they have last seen, so the table then needs a changelog of its own.
+ * Whether a table that is read from a compacted topic needs a changelog of its own. It does if
+ * other operators depend on its rows, because compaction removes those that they have last seen. It
+ * also does if the application writes the topic, whose records then take effect in another order.
  */
-export function hasDependents({ parts }: Definition, store: Store): boolean {
+export function needsChangelog({ parts }: Definition, store: Store): boolean {
   return parts.some(({ nodes }) => {
-    return nodes.some(({ inputs, reads = [] }) => {
-      return [...inputs.map(({ node }) => node), ...reads].some((node) => node.store === store)
+    return nodes.some((one) => {
+      const used = [...one.inputs.map(({ node }) => node), ...(one.reads ?? [])]
+      return used.some((node) => node.store === store) || isDeclared(one, store.changelog)
     })
   })
 }

@@ -383,7 +383,7 @@ export class Input implements TopicPartition {
     return true
   }
 
-  /** After `readOn` has failed, whether a record that cannot be sorted stands before the reports. */
+  /** After `readOn` has failed, whether a record that cannot be sorted precedes the reports. */
   get hidesReports(): boolean {
     return (
       this.moment !== undefined && this.buffer !== undefined && this.#queue.reader !== undefined

@@ -23,8 +23,8 @@ import type { App } from '../app.ts'
 import {
   changelogOf,
   type Definition,
-  hasDependents,
   inputsOf,
+  needsChangelog,
   startAtOf,
 } from '../graph/definition.ts'
 import {
@@ -338,7 +338,7 @@ export class Driver<R = unknown> {
   }
 
   #backupOf(store: Store): string | undefined {
-    return hasDependents(this.#app, store) ? changelogOf(this.#app.name, store.name) : undefined
+    return needsChangelog(this.#app, store) ? changelogOf(this.#app.name, store.name) : undefined
   }
 
   async #open(): Promise<void> {
