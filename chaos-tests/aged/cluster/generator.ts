@@ -12,6 +12,7 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
+  utimesSync,
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
@@ -41,7 +42,7 @@ import {
 import { segmentName } from '../../../storage/log/segment/segment.ts'
 import { temporaryDirectory } from '../../../tools/rig/processes.ts'
 import { ServerGroup } from '../../../tools/rig/server-group.ts'
-import { type History, writeHistory } from './history.ts'
+import { type History, timestampAt, writeHistory } from './history.ts'
 import { PROBED_NODES } from './usage.ts'
 
 export const LIMIT_MS = 600_000
@@ -168,6 +169,7 @@ async function fill({ group, topics, nowMs }: AgedCluster, scratch: string): Pro
     if (!templates.has(history)) {
       templates.set(history, join(scratch, name))
       await writeHistory({ disk, clock: realClock }, join(scratch, name), history, nowMs)
+      dateSegments(join(scratch, name), history, nowMs)
     }
     for (const id of HOLDERS) {
       const { dataDirectory } = group.nodes[id - 1]!
@@ -181,6 +183,15 @@ async function fill({ group, topics, nowMs }: AgedCluster, scratch: string): Pro
     }
   }
   for (const node of group.nodes) raiseEpochs(node.dataDirectory, topics.aborted.history.epochs!)
+}
+
+/** The previous release saves no append times, so retention counts from those of the files. */
+function dateSegments(directory: string, history: History, nowMs: number): void {
+  const names = readdirSync(directory).filter((name) => name.endsWith('.log'))
+  for (const [at, next] of names.sort().slice(1).entries()) {
+    const written = new Date(timestampAt(history, Number.parseInt(next, 10) - 1, nowMs))
+    utimesSync(join(directory, names[at]!), written, written)
+  }
 }
 
 /** Links the files of the closed segments, and copies those that a node writes to. */

@@ -94,11 +94,10 @@ export async function writeHistory(
     deps: { disk, clock, probe, shared, logger: new SimLogger(() => 0), maybe: () => false },
   })
   for (const batch of batchesOf(history, nowMs)) {
-    const timeMs = history.isBackfill ? nowMs : timestampAt(history, log.logEndOffset, nowMs)
     log.appendAsFollower(batch, 0, batch.length, {
       liveFrom: history.batches,
       epochStarts: [],
-      appendTimes: [{ endOffset: history.batches, timeMs }],
+      appendTimes: [],
     })
     if (log.logEndOffset % SYNC_BATCHES !== 0) continue
     log.write()
