@@ -83,11 +83,12 @@ class Stage {
   async expect(
     program: App<{ sums: Table<string, number> | HandlerState<string, number> }>,
     total = this.total,
+    runMs = 2000,
   ): Promise<void> {
     const name = `host-${this.#starts++}`
     const run = await this.site.start(name, () => program)
     this.lastRun = run
-    await this.site.runFor(2000)
+    await this.site.runFor(runMs)
     const { sums } = run.queries.storesOf(program.made)
     for (const key of KEYS) assert.equal(await sums.get(key), total)
     await this.site.stop(name)
@@ -186,7 +187,8 @@ describe('the state and the offsets of a stream application', () => {
             await site.runFor(random.between(90, 130))
             site.kill(`killed-${at}`)
           }
-          await stage.expect(program)
+          // A transaction that has only repartitioned records stays open until its timeout.
+          await stage.expect(program, stage.total, isExact ? 10_000 : 2000)
           await incident()
           await stage.write(1)
           await stage.expectStop(program, /would count records twice.*streams resume meter/)
