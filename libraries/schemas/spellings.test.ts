@@ -261,6 +261,7 @@ describe('libraries/schemas/spellings: the precision of encoded values', () => {
       ['"long"', 2 ** 64],
       ['"float"', 1e50],
       ['"int"', parseJson('1.0000000000000000001')],
+      [{ type: 'bytes', logicalType: 'decimal', precision: 2 }, Buffer.of(100)],
     ]
     for (const [type, value] of cases)
       assert.throws(() => codecOf('AVRO', type).encode(value), INVALID)

@@ -139,6 +139,9 @@ function timeOfDay(digits: number): LogicalType {
   }
 }
 
+const unscaledOf = (bytes: Buffer): bigint =>
+  BigInt.asIntN(8 * bytes.length, BigInt(`0x0${bytes.toString('hex')}`))
+
 function decimal(type: AvroType, precision: number): LogicalType | undefined {
   if (type.kind !== 'bytes' && type.kind !== 'fixed') return undefined
   const scale = numberOf(type.properties['scale'] ?? 0) ?? -1
@@ -148,19 +151,23 @@ function decimal(type: AvroType, precision: number): LogicalType | undefined {
     scale,
     decode: (bytes: Buffer, style) => {
       if (bytes.length > DECIMAL_BYTES_MAX) return undefined
-      const unscaled = BigInt.asIntN(8 * bytes.length, BigInt(`0x0${bytes.toString('hex')}`))
+      const unscaled = unscaledOf(bytes)
       const digits = String(unscaled < 0n ? -unscaled : unscaled).padStart(scale + 1, '0')
       const size = scale === 0 ? digits : `${digits.slice(0, -scale)}.${digits.slice(-scale)}`
       const text = unscaled < 0n ? `-${size}` : size
       return style === 'native' ? text : exactNumber(text)
     },
     encode: (value) => {
-      if (ArrayBuffer.isView(value)) return value
+      const isBytes = ArrayBuffer.isView(value)
+      if (isBytes && value.byteLength > DECIMAL_BYTES_MAX) return value
       const isNumeric = typeof value === 'string' || numberOf(value) !== undefined
-      const unscaled = isNumeric ? scaledBy(String(value), scale) : undefined
+      let unscaled = isNumeric ? scaledBy(String(value), scale) : undefined
+      if (isBytes)
+        unscaled = unscaledOf(Buffer.from(value.buffer, value.byteOffset, value.byteLength))
       if (unscaled === undefined || String(unscaled).replace('-', '').length > precision) {
         throw mismatch(`a decimal of up to ${precision} digits, ${scale} after the point`, value)
       }
+      if (isBytes) return value
       const bits = (unscaled < 0n ? ~unscaled : unscaled).toString(2).length + 1
       const sizeBytes = Math.max(Math.ceil(bits / 8), type.kind === 'fixed' ? type.size : 0)
       const hex = BigInt.asUintN(8 * sizeBytes, unscaled).toString(16)
