@@ -38,6 +38,8 @@ interface DiskCopy {
 }
 
 const PARTITIONS = 3
+/** A node whose disk was full rejects records until it next checks the free space. */
+const FULL_DISK_POLL_MS = 100
 
 export class ReplicationModel {
   readonly #options: ModelOptions
@@ -387,6 +389,7 @@ export class ReplicationModel {
     this.#isHarmed = false
     this.#scrubAll()
     for (let index = 0; index < PARTITIONS; index++) await this.cluster.settled(index)
+    await this.cluster.run(FULL_DISK_POLL_MS)
     for (let index = 0; index < PARTITIONS; index++) {
       const leader = this.cluster.leaderOf(index)!
       const sent = send(leader, ['last'])
