@@ -6,6 +6,7 @@ import { realClock } from '../../../base/real/clock.ts'
 import { realNetwork } from '../../../base/real/network.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
 import { Fetcher } from '../../../libraries/client/fetcher.ts'
+import { partitionForKey } from '../../../libraries/client/partitioner.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { prepareServer, type ServerOptions } from '../../rig/processes.ts'
 import { createTopics } from '../../rig/wire.ts'
@@ -83,8 +84,10 @@ class StateClient {
   /** Sends a query to each partition and waits for all replies. */
   async queryAll(): Promise<void> {
     const value = Buffer.from('tell')
+    const keys = Array.from({ length: 100 }, (_, at) => Buffer.from(`visitor-${at}`))
     const records = Array.from({ length: PARTITIONS }, (_, partition) => {
-      return { key: Buffer.from(`visitor-${partition}`), value, partition }
+      const key = keys.find((one) => partitionForKey(one, PARTITIONS) === partition)!
+      return { key, value, partition }
     })
     const consumer = new Fetcher(this.#cluster, {
       startAt: 'earliest',
