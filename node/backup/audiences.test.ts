@@ -95,6 +95,27 @@ describe('node/backup/audiences', () => {
     }
   })
 
+  it('does not take a recorded audience for a user who was denied its role', () => {
+    const everyone = { ...MEMBERSHIP, principal: 'User:*' }
+    const granted = [everyone, read(ROLE, 'wiki', 'allow')]
+    const copy = { name: 'news', sourceTopic: 'wiki', audiences: ['users'] as const }
+    const verdicts = [[], [{ ...MEMBERSHIP, permissionType: PERMISSIONS.deny }]].map((denials) => {
+      const saved = [...granted, ...denials]
+      return opens(SECURED, { present: [...saved, forAll], saved, added: [], isOwn: true })(copy)
+    })
+    assert.deepEqual(verdicts, [false, true])
+  })
+
+  it('does not take an ACL for one host as proof that anonymous clients could connect', () => {
+    const saved = [read('User:*', 'news', 'allow', '127.0.0.1')]
+    const acls = { present: saved, saved, added: [], isOwn: true }
+    const topic = { name: 'news', audiences: [] }
+    assert.deepEqual(
+      [SECURED, MIXED].map((one) => opens(one, acls)(topic)),
+      [false, true],
+    )
+  })
+
   it('agrees with a comparison of what every client can read in both clusters', () => {
     const hosts = ['127.0.0.1', '10.0.0.7']
     const principals = ['User:*', ANONYMOUS, 'User:bob', 'User:admin', ROLE]

@@ -124,9 +124,10 @@ export function opensIn(
     if (audiences === undefined && isOwn) return readHere(one, topic)
     const isSuperUser = authorization?.superUsers.has(one.principal) === true
     if (isSuperUser && one.audience === 'users') return true
-    if (!isSuperUser && wasDenied(one, topic)) return false
+    const lostRole = wasGranted({ ...one, principal: STRANGER }, topic) && !wasGranted(one, topic)
+    if (!isSuperUser && (lostRole || wasDenied(one, topic))) return false
     if (audiences?.includes(one.audience)) return true
-    if (one.audience === 'users' || (isOwn && one.host !== '')) return wasGranted(one, topic)
+    if (one.audience === 'users') return wasGranted(one, topic)
     // An ACL for everyone does not tell whether its cluster let anonymous clients connect.
     return (audiences === undefined || one.host !== '') && wasNamed(one, topic)
   }
