@@ -24,6 +24,7 @@ export const RELEASES: readonly Release[] = [
   { name: '0.5.0', commit: '060b7f3c', format: 5 },
   { name: '0.6.0', commit: '998e6040', format: 5 },
   { name: '0.7.0', commit: '4b6e8dbc', format: 5 },
+  { name: '0.8.0', commit: '5263832b', format: 6 },
 ]
 
 export const PREVIOUS_RELEASE: Release = RELEASES.at(-1)!
