@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 export const VERSION = '0.8.0'
 
 /** The oldest release whose nodes can run in one cluster with this one. */
-export const OLDEST_PEER = '0.7.0'
+export const OLDEST_PEER = '0.8.0'
 
 /** The commit that this package was built from. Empty if it was built without Git. */
 export const REVISION = readRevision()

@@ -127,8 +127,6 @@ describe('an unknown option', () => {
         assert.match(await rejectionOf(CALLS[what]!, given), new RegExp(`did you mean ${ours}\\?`))
       }
     }
-    const ordered = inApp((t) => (t.stream(words) as unknown as { ordered(): void }).ordered())
-    assert.throws(() => ordered({}), /strict: true/)
   })
 
   it('is an error where a stream or a table takes none', () => {
@@ -146,23 +144,6 @@ describe('an unknown option', () => {
       assert.throws(() => call({ ttl: '1d' }), { message: `${name}() takes no more options` })
     }
     assert.throws(() => Reflect.apply(app, null, ['shop', nothing, { ssl: true }]), /start\(\)/)
-  })
-
-  it('is not left to a default if `quiet` protects the order after a keyBy', () => {
-    const start = (extra: object) => {
-      const shop = app('shop', (t) => {
-        const keyed = t
-          .stream(words, { quiet: '5m', ...extra })
-          .keyBy('by-word', (word) => word, string)
-        keyed.each('last', { state: string }, (word, { state }) => state.set(word))
-      })
-      return (async () => driver(shop).send(words, 'key', 'value'))()
-    }
-    return Promise.all([
-      assert.rejects(start({}), /words sets quiet.*strict: true/),
-      start({ strict: true }),
-      start({ strict: false }),
-    ])
   })
 
   it("fails the record whose handler passes it to the context's send", async () => {

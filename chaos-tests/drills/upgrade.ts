@@ -11,9 +11,7 @@ export const previousProgram = (): Promise<string> => prepareRelease(COMMIT)
 
 export const UPGRADE: Stage = {
   async prepare(site, monitoring) {
-    // The manual of 0.7.0 has this line, as that release creates topics with one replica.
-    const settings = ['default.replication.factor=3']
-    const client = await startNodes(site, { program: [await previousProgram()], settings })
+    const client = await startNodes(site, { program: [await previousProgram()] })
     await startTraffic(client)
     await leaveStaleGroup(site, client, 'retired')
     monitoring.timeoutMs = 480_000

@@ -79,8 +79,6 @@ function planOf(random: SimRandom): Plan {
       ...maybe(0.2, 'ssl.links.optional', 'true'),
       ...maybe(0.3, 'http.tls', 'none', 'node', 'proxy'),
       ...maybe(0.3, 'http.records', 'true'),
-      ...maybe(0.1, 'http.login', 'true', 'false'),
-      ...maybe(0.1, 'http.insecure', 'true'),
     },
   }
 }

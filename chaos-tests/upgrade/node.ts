@@ -29,6 +29,7 @@ export async function prepareNode(
   server.options.properties = {
     ...settingsFor(format),
     ...serviceSettings(format, store, { ...server.ports, registry: registryPort! }),
+    ...(program !== undefined && switchesFor(format)),
     ...properties,
   }
   return { server, store, registryUrl: registryUrlOf(registryPort!) }
@@ -47,17 +48,20 @@ export function serviceSettings(
     'remote.log.storage.system.enable': 'true',
     'rsm.config.storage.root': store,
     'schema.registry.address': `127.0.0.1:${ports.registry}`,
-    // The registry needs a login, because a listener authenticates. Older releases need the switch.
+    // The registry needs a login, because a listener authenticates.
     listeners: [
       `PLAINTEXT://127.0.0.1:${ports.kafka}`,
       'SASL_PLAINTEXT://127.0.0.1:0',
       `CONTROLLER://127.0.0.1:${ports.controller}`,
     ].join(),
     'sasl.enabled.mechanisms': 'SCRAM-SHA-512',
-    'http.login': 'true',
     'super.users': 'User:ANONYMOUS;User:ann',
   }
 }
+
+/** Returns what the releases before 0.8.0 need for the registry's login. Later ones reject it. */
+export const switchesFor = (format: number): Record<string, string> =>
+  format === 4 || format === 5 ? { 'http.login': 'true' } : {}
 
 export function clientOf(port: number): Cluster {
   const world = { clock: realClock, network: realNetwork }

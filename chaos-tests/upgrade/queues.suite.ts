@@ -1,14 +1,15 @@
-/** Upgrades and rolls back a cluster whose queues the previous release keeps without a setting. */
+/** Upgrades and rolls back clusters with queues that release 0.7.0 has created. */
 import assert from 'node:assert/strict'
 import { until } from '../../base/testing/until.ts'
 import { ADD } from '../../base/wire/messages/1000-queue-jobs.ts'
 import { BLANK, performAll } from '../../libraries/client/admin/job-operations.ts'
+import { featureLevelOf } from '../../libraries/client/admin/queue-settings.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { connect, string, topic } from '../../libraries/client/client.ts'
 import { queue, Reject, RetryAfter } from '../../libraries/queue/queue.ts'
 import { certifiedLinks } from '../../proto/testing/certificates.ts'
 import { runCommand } from '../../tools/rig/command.ts'
-import { RELEASES } from '../../tools/rig/releases.ts'
+import { PREVIOUS_RELEASE, RELEASES } from '../../tools/rig/releases.ts'
 import { ServerGroup, waitUntilInSync } from '../../tools/rig/server-group.ts'
 import { orSkip, prepareRelease } from '../../tools/rig/toolchains.ts'
 import { QUICK_SETTINGS } from '../queue/queue-fixture.ts'
@@ -23,7 +24,6 @@ const properties = {
   'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
   'allow.everyone.if.no.acl.found': 'true',
   'super.users': 'User:admin',
-  'http.login': 'false',
   'log.retention.check.interval.ms': '200',
 }
 const texts = (name: string) => topic(name, { value: string })
@@ -69,6 +69,7 @@ describe('chaos-tests/upgrade: queues', () => {
       assert.deepEqual(await claimed.counts(), { waiting: 1, delayed: 0, running: 0, failed })
       assert.equal((await timed.counts()).delayed, 1)
     }
+    const previous = await orSkip(this, prepareRelease(PREVIOUS_RELEASE.commit))
     const roll = async (next: string | undefined, failed: number) => {
       for (const node of group.nodes) {
         await node.stop()
@@ -79,12 +80,15 @@ describe('chaos-tests/upgrade: queues', () => {
       }
     }
     const letters = { topic: 'dlq.claimed' }
-    await roll(undefined, 1)
+    await group.stop()
+    for (const node of group.nodes) node.options.program = undefined
+    await group.start()
+    await waitUntilInSync(cluster, null, WAIT.timeoutMs)
+    await expectKept(1)
     await admin.alterConfigs(letters, SHORT)
     await expectKept(1)
     await assert.rejects(timed.add('new'), /queue\.enable=true/)
-    await admin.alterConfigs(letters, { 'retention.ms': -1 })
-    await roll(program, 1)
+    await roll(previous, 1)
     await roll(undefined, 1)
 
     await admin.alterConfigs(letters, SHORT)
@@ -97,9 +101,10 @@ describe('chaos-tests/upgrade: queues', () => {
     await until('the letter is deleted', async () => (await startOf(letters.topic)) === 1, WAIT)
   })
 
-  it(`rolls keyed jobs back to ${RELEASE.name} until it is finalized`, async function () {
+  it('finalizes a cluster of the previous release, and rolls keyed jobs back', async function () {
     this.timeout('10m')
     const program = await orSkip(this, prepareRelease(RELEASE.commit))
+    const previous = await orSkip(this, prepareRelease(PREVIOUS_RELEASE.commit))
     const group = await ServerGroup.start({
       peer: 'odradek',
       count: 1,
@@ -125,20 +130,18 @@ describe('chaos-tests/upgrade: queues', () => {
       group.nodes[0]!.options.program = next
       await group.start()
     }
-    for (const next of [undefined, program, undefined]) {
-      await runOthers()
+    const cluster = clientOf(group.nodes[0]!.ports.kafka)
+    await using _cluster = { [Symbol.asyncDispose]: () => cluster.close() }
+    const level = () => featureLevelOf(cluster, 'odradek.version')
+    await runOthers()
+    await restartWith(previous)
+    await runOthers()
+    assert.equal(await level(), 5)
+    for (const next of [undefined, previous, undefined]) {
       await restartWith(next)
+      await runOthers()
+      assert.equal(await level(), 6)
     }
-    await assert.rejects(
-      jobs.work({ concurrencyPerKey: 2 }, () => {}),
-      /cluster finalize/,
-    )
-    await assert.rejects(jobs.discard({ key: 'up' }), /cluster finalize/)
-    await runOthers()
-    const { code, output } = await runCommand(['cluster', 'finalize', '-b', group.bootstrap])
-    assert.equal(code, 0, output)
-    await runOthers()
-    await restartWith(undefined)
     await jobs.work({ concurrencyPerKey: 2 }, (job) => runs.push(job))
     await jobs.drained()
     const all = Array.from({ length: count }, (_, at) => `${at}`)

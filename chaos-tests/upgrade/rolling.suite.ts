@@ -29,7 +29,7 @@ import {
   settingsFor,
 } from './contents.ts'
 import { MIGRATION_CASES, prepareMigrationNode } from './migrations/cases.ts'
-import { clientOf, registryUrlOf, serviceSettings } from './node.ts'
+import { clientOf, registryUrlOf, serviceSettings, switchesFor } from './node.ts'
 import { expectRestore, expectServices, expectUploads, fillServices } from './services.ts'
 
 const numbers = topic('numbers', { key: string, value: json<number>() })
@@ -143,7 +143,7 @@ describe('chaos-tests/upgrade: real processes', function () {
     store = temporaryDirectory('store')
     const ports = await freePorts(3)
     const linksOf = certifiedLinks()
-    const properties = { ...settingsFor(format), ...firstUserFor(format) }
+    const properties = { ...settingsFor(format), ...firstUserFor(format), ...switchesFor(format) }
     group = await ServerGroup.start({
       peer: 'odradek',
       count: 3,
@@ -162,7 +162,9 @@ describe('chaos-tests/upgrade: real processes', function () {
     }))
     await fill(group.bootstrap, format)
     if (format >= 4) await fillServices(services[0]!)
-    for (const { options } of group.nodes) delete options.properties!['sasl.first.users']
+    for (const { options } of group.nodes) {
+      for (const name of ['sasl.first.users', 'http.login']) delete options.properties![name]
+    }
     return { group, program, services, contents: await contentsOf(group.bootstrap, format) }
   }
 

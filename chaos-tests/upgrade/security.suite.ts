@@ -1,15 +1,13 @@
-/** Upgrades clusters with each kind of security from the previous release, under load. */
+/** Upgrades secured clusters from the previous release under load, and from 0.7.0 offline. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { until } from '../../base/testing/until.ts'
-import { AUTHORIZER } from '../../kafka/config/security.ts'
 import { type Client, connect, json, string, topic } from '../../libraries/client/client.ts'
 import { certifiedLinks } from '../../proto/testing/certificates.ts'
-import { runCommand } from '../../tools/rig/command.ts'
 import { acceptsPlainPeer, complaintsAbout } from '../../tools/rig/nodes.ts'
 import { NumberedWriter } from '../../tools/rig/numbered-writer.ts'
 import { type Ports, type ServerProcess, sleep } from '../../tools/rig/processes.ts'
-import { PREVIOUS_RELEASE } from '../../tools/rig/releases.ts'
+import { PREVIOUS_RELEASE, RELEASES } from '../../tools/rig/releases.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
 import { orSkip, prepareRelease } from '../../tools/rig/toolchains.ts'
 
@@ -20,14 +18,6 @@ const CLUSTER_ID = 'dXBncmFkZS1zZWN1cml0eQ'
 const PASSWORD = 'secret'
 const WAIT = { timeoutMs: 120_000 }
 const linksOf = certifiedLinks(CLUSTER_ID)
-/** What the previous release needs besides passwords and certificates. */
-const SWITCHES = {
-  'authorizer.class.name': AUTHORIZER,
-  'super.users': 'User:admin',
-  'http.login': 'true',
-  'http.tls': 'node',
-}
-
 function withPasswords({ kafka, controller }: Ports): Record<string, string> {
   const listener = `SASL_PLAINTEXT://127.0.0.1:${kafka}`
   return {
@@ -75,9 +65,9 @@ class Load {
     this.#writer = new NumberedWriter(send, () => sleep(10))
   }
 
-  async restart(node: ServerProcess, program: string | undefined, lines: Lines = {}) {
+  async restart(node: ServerProcess, program: string | undefined) {
     await node.stop()
-    change(node, program, lines)
+    node.options.program = program
     await node.start()
     await until('all replicas are in sync', () => this.#isInSync(), WAIT)
     await this.#writer.untilMore(20)
@@ -152,23 +142,13 @@ describe('chaos-tests/upgrade: security', function () {
   })
   const start = (
     count: number,
+    program: string,
     propertiesOf: (at: number, ports: Ports) => Record<string, string>,
-  ) => ServerGroup.start({ peer: 'odradek', count, program: old, propertiesOf })
+  ) => ServerGroup.start({ peer: 'odradek', count, program, propertiesOf })
 
-  it('upgrades an open cluster without a change', async () => {
-    await using group = await start(3, () => ({ 'http.insecure': 'true' }))
-    const client = await connectAs(group)
-    await client.admin.createTopics([numbers], { partitions: 3 })
-    await using load = new Load(client)
-    assert.deepEqual(await complaintsAbout(fileOf(group.nodes[0]!)), [])
-    for (const node of group.nodes) await load.restart(node, undefined)
-    await load.check()
-    assert.equal(await metricsStatus(group.nodes[0]!.ports), 200)
-  })
-
-  it('upgrades and rolls back a cluster with all switches without a change', async () => {
-    await using group = await start(3, (at, ports) => {
-      return { ...withPasswords(ports), ...linksOf(at + 1), ...SWITCHES }
+  it('upgrades and rolls back a secured cluster without a change', async () => {
+    await using group = await start(3, old, (at, ports) => {
+      return { ...withPasswords(ports), ...linksOf(at + 1) }
     })
     await using admin = await prepare(group)
     await grant(admin)
@@ -183,87 +163,20 @@ describe('chaos-tests/upgrade: security', function () {
     await load.check()
   })
 
-  it('stops at the first node of a cluster with passwords only, until it is prepared', async () => {
-    await using group = await start(3, (_, ports) => withPasswords(ports))
-    await using admin = await prepare(group)
-    await using load = new Load(await connectAs(group, 'app'))
-    const { nodes } = group
-    await expectStop(nodes[0]!, ['CONTROLLER:SSL', 'super.users=User:admin', 'http.tls=node'])
-    const meanwhile = { 'ssl.links.optional': 'true', 'super.users': 'User:admin;User:app' }
-    for (const [at, node] of nodes.entries()) {
-      await load.restart(node, old, { ...linksOf(at + 1), ...SWITCHES, ...meanwhile })
-    }
-    await grant(admin)
-    const gone = [...Object.keys(SWITCHES), 'ssl.links.optional', 'sasl.first.users']
-    const lines = Object.fromEntries(gone.map((name) => [name, undefined]))
-    for (const node of nodes)
-      await load.restart(node, undefined, {
-        ...lines,
-        'super.users': 'User:admin',
-        'http.tls': 'node',
-      })
-    await expectSecured(group)
-    await load.check()
-  })
-
-  it('does not cut off a broker from a single voter without a certificate', async () => {
-    await using group = await ServerGroup.prepare({
-      peer: 'odradek',
-      count: 2,
-      program: old,
-      propertiesOf: (_, ports) => ({ ...withPasswords(ports), ...SWITCHES, 'http.tls': 'none' }),
-    })
-    const [voter, broker] = group.nodes as [ServerProcess, ServerProcess]
-    const voters = { 'controller.quorum.voters': `1@127.0.0.1:${voter.ports.controller}` }
-    change(voter, old, voters)
-    change(broker, old, { ...voters, 'process.roles': 'broker' })
-    await group.start()
-    const { output } = await runCommand(['doctor', fileOf(voter), '--timeout', '200'])
-    assert.match(output, /security +warn +skipped the check for other nodes/)
-    await voter.stop()
-    change(voter, undefined, {})
-    await assert.rejects(voter.start(), /other nodes \(2\).*CONTROLLER:SSL/)
-    change(voter, old, {})
-    await voter.start()
-  })
-
-  it('upgrades a secured broker and its dedicated controller without a change', async () => {
-    await using group = await ServerGroup.prepare({
-      peer: 'odradek',
-      count: 2,
-      program: old,
-      propertiesOf: (at, ports) => ({ ...withPasswords(ports), ...linksOf(at + 1), ...SWITCHES }),
-    })
-    const [controller, broker] = group.nodes as [ServerProcess, ServerProcess]
-    const address = `127.0.0.1:${controller.ports.controller}`
-    const voters = { 'controller.quorum.voters': `1@${address}` }
-    const listeners = `CONTROLLER://${address}`
-    const own = { 'process.roles': 'controller', listeners, 'advertised.listeners': listeners }
-    change(controller, old, { ...voters, ...own })
-    change(broker, old, { ...voters, 'process.roles': 'broker' })
-    await group.start()
-    await (await prepare(group)).close()
-    for (const node of group.nodes) {
-      await node.stop()
-      change(node, undefined, {})
-      await node.start()
-    }
-    await expectSecured(group)
-  })
-
-  it('does not lock out the users of a single node whose file breaks no rule', async () => {
-    await using group = await start(1, (_, ports) => withPasswords(ports))
+  it('does not make the first users of 0.7.0 super users', async function () {
+    const { commit } = RELEASES.find(({ name }) => name === '0.7.0')!
+    const firstUsers = ['admin', 'intern'].map(
+      (name) => `SCRAM-SHA-512=[name=${name},password=${PASSWORD}]`,
+    )
+    await using group = await start(1, await orSkip(this, prepareRelease(commit)), (_, ports) => ({
+      ...withPasswords(ports),
+      'sasl.first.users': firstUsers.join(),
+    }))
     await (await prepare(group)).close()
     const node = group.nodes[0]!
-    await expectStop(node, ['super.users=User:admin', 'http.tls=none'])
-    change(node, undefined, { 'super.users': 'User:admin;User:app', 'http.tls': 'none' })
+    await expectStop(node, ['super.users=User:NAME'])
+    change(node, undefined, { 'super.users': 'User:admin' })
     await node.start()
-    await using app = await connectAs(group, 'app')
-    await app.send(numbers, { key: 'k', value: 1 })
     await expectSecured(group)
-    // Only the first start needs the lines.
-    await node.stop()
-    change(node, undefined, { 'super.users': undefined, 'http.tls': undefined })
-    await node.start()
   })
 })

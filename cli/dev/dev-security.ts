@@ -91,8 +91,6 @@ export function secureSettings(
   return {
     ...linkSettings(root, nodeId, security, 'SASL_SSL'),
     'secrets.key.file': keysIn(resolve(root, 'security')),
-    // Without this line, a node stops on the data of a release that had `http.login`.
-    'http.tls': 'auto',
     'super.users': `User:${user}`,
     // PLAIN is enabled for Sarama, which needs an extra library and an adapter for SCRAM.
     'sasl.enabled.mechanisms': `${MECHANISM},PLAIN`,

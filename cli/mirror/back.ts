@@ -48,13 +48,8 @@ export async function back(
   const { moving } = planned
   await expectNoMembers(sides, planned)
   await planned.schemas?.copy()
-  for (const [isRenumbered, some] of Map.groupBy(moving, (topic) => topic.isRenumbered)) {
-    const topics = some.map(({ name }) => namedTopic(name, { renumbered: String(isRenumbered) }))
-    await changeMirror(here.requests, isRenumbered ? 'return-renumbered' : 'return', {
-      mirrorId,
-      topics,
-    })
-  }
+  const numbered = moving.map((one) => namedTopic(one.name, { renumbered: `${one.isRenumbered}` }))
+  await changeMirror(here.requests, 'return', { mirrorId, topics: numbered })
   const { results, failures } = await returnRecords(sides, mirrorId, planned)
   const complete = moving.filter(({ name }) => !failures.has(name))
   const groups = groupsIn(planned.groups, namesOf(complete))
@@ -68,11 +63,7 @@ export async function back(
     }),
   )
   const topics = complete.map(({ name, positions }) => namedTopic(name, { positions }))
-  await changeMirror(here.requests, failures.size > 0 ? 'return' : 'returned', {
-    mirrorId,
-    topics,
-    anchors,
-  })
+  await changeMirror(here.requests, 'return', { mirrorId, topics, anchors })
   if (failures.size > 0) throw incomplete(failures)
   await expectNothingNew(sides, status, planned, options)
 

@@ -11,7 +11,6 @@ import {
   hintFor,
   isKubernetesServiceVariable,
   isRemoved,
-  isRemovedSwitch,
   isUnsafeToIgnore,
   mistakeIn,
   settingName,
@@ -95,13 +94,13 @@ function settingsOf(
   shown: (note: string) => string,
   problems: Problems,
 ): Settings {
-  const { values, notes, rejected, removed } = mergeSources(sources, problems)
+  const { values, notes, rejected } = mergeSources(sources, problems)
   const nodeId = values.get('node.id') ?? values.get('broker.id')
   if (nodeId !== undefined) {
     values.set('node.id', nodeId)
     if (!values.has('broker.id')) values.set('broker.id', nodeId)
   }
-  const settings = new Settings(values, { notes, removed, file: sources.file?.path })
+  const settings = new Settings(values, { notes, file: sources.file?.path })
   const conflicts = new Problems()
   conflicts.check(() => notes.push(...settings.checkTogether(conflicts)))
   // A rejected setting has its default here, which may cause conflicts that the user does not have.
@@ -119,7 +118,6 @@ interface Merged {
   readonly notes: string[]
   /** The settings whose values are invalid or whose names are misspelled. */
   readonly rejected: readonly string[]
-  readonly removed: Readonly<Record<string, boolean>>
 }
 
 function mergeSources(sources: SettingsSources, problems: Problems): Merged {
@@ -133,16 +131,7 @@ function mergeSources(sources: SettingsSources, problems: Problems): Merged {
   const values = new Map<string, string>(Object.entries(profileSettings(sources.profile ?? 'prod')))
   const places = new Map<string, string>()
   const rejected: string[] = []
-  const removed: Record<string, boolean> = {}
   for (const { name, value, place } of given) {
-    if (isRemovedSwitch(name) && /^(true|false)$/i.test(value.trim())) {
-      removed[name] = value.trim().toLowerCase() === 'true'
-      notes.push(
-        `${place}: ${name} was removed, because the listeners decide; delete it only once you ` +
-          'will not roll back, because the previous release depends on it.',
-      )
-      continue
-    }
     // A file that is not text would have a problem on every line, so its first one is thrown.
     if (/\p{Cc}/u.test(name) && rejected.length === 0) check(name, value, place)
     const isValid = problems.check(() => {
@@ -168,7 +157,7 @@ function mergeSources(sources: SettingsSources, problems: Problems): Merged {
     values.delete(name)
     rejected.push(name)
   }
-  return { values, notes, rejected, removed }
+  return { values, notes, rejected }
 }
 
 function isSettingLike(name: string, value: string): boolean {

@@ -10,7 +10,7 @@ import { addressCounts, unmatchableAddress } from './validators.ts'
 
 const ZOOKEEPER_ONLY = 'it was removed along with ZooKeeper in Kafka 4; remove this setting'
 
-/** Kafka settings that were removed with ZooKeeper or before Kafka 4.0, matched by prefix. */
+/** Settings that no longer exist, most of them Kafka's, matched by prefix. */
 const REMOVED: readonly (readonly [pattern: RegExp, why: string])[] = [
   [/^zookeeper\./, 'like Kafka 4, Odradek does not use ZooKeeper; remove this setting'],
   [
@@ -36,13 +36,17 @@ const REMOVED: readonly (readonly [pattern: RegExp, why: string])[] = [
     /^config\.providers\./,
     'config providers are not supported; remove this setting and use literal values',
   ],
+  [
+    /^http\.(login|insecure)$/,
+    'HTTP needs a login if, and only if, a client listener authenticates; remove this setting',
+  ],
 ]
 
 /**
  * Removed settings that are errors even in the environment, where unknown names are usually ignored
  * because other programs may use them.
  */
-const UNSAFE_TO_IGNORE = /^(zookeeper\.connect|advertised\.(host\.name|port))$/
+const UNSAFE_TO_IGNORE = /^(zookeeper\.connect|advertised\.(host\.name|port)|http\.login)$/
 
 /** Matches the variables that Kubernetes injects for a service named `odradek` or `kafka`. */
 const KUBERNETES_SERVICE = /_SERVICE_(HOST|PORT)(_|$)|_PORT_\d+_(TCP|UDP)(_|$)/
@@ -73,13 +77,9 @@ export function unknownNameReason(name: string): string | undefined {
   return `this is an environment variable name; in a file, use ${settingName(variable[1]!)}`
 }
 
-/** Whether the security rules have replaced a setting. `nodeSecurity` decides if it is harmless. */
-export const isRemovedSwitch = (name: string): boolean =>
-  name === 'http.login' || name === 'http.insecure'
-
 /** Whether an unknown setting is too important to be ignored. */
 export const isUnsafeToIgnore = (name: string, value: string): boolean =>
-  value.trim() !== '' && (UNSAFE_TO_IGNORE.test(name) || isRemovedSwitch(name))
+  value.trim() !== '' && UNSAFE_TO_IGNORE.test(name)
 
 export const isKubernetesServiceVariable = (variable: string, value: string): boolean =>
   KUBERNETES_SERVICE.test(variable) || /^(tcp|udp):\/\//.test(value)

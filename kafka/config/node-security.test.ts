@@ -26,14 +26,14 @@ const SECURING = {
   'ssl.links.optional': 'true',
 }
 const CONTROLLER = { ...OPEN, listeners: 'CONTROLLER://:9093', 'process.roles': 'controller' }
-const SWITCHES = { ...ACLS, 'http.login': 'true', 'http.tls': 'node', 'super.users': 'User:admin' }
+const EXPLICIT = { ...ACLS, 'http.tls': 'node', 'super.users': 'User:admin' }
 const OPTIONAL_CERTIFICATES = {
   ...SECURE,
   listeners: 'SSL://:9092,CONTROLLER://:9093',
   [MAP]: 'SSL:SSL,CONTROLLER:SSL',
   'ssl.client.auth': 'requested',
 }
-const IMAGE = { 'http.address': ':9644', 'http.insecure': 'true' }
+const IMAGE = { 'http.address': ':9644' }
 
 const settingsOf = (lines: Lines) => loadSettings({ flags: { 'node.id': '1', ...lines } })
 const securityOf = (lines: Lines) => nodeSecurity(settingsOf(lines))
@@ -56,11 +56,11 @@ describe('kafka/config/node-security', () => {
     assert.equal(open.controllerListener?.host, '')
   })
 
-  it('accepts open files, secure files, and those with all the removed switches', () => {
+  it('accepts open files and secure files', () => {
     for (const lines of [
       {},
       OPEN,
-      { ...OPEN, ...IMAGE, 'http.login': 'false' },
+      { ...OPEN, ...IMAGE },
       { ...OPEN, ...ACLS, 'super.users': 'User:ANONYMOUS' },
       CONTROLLER,
       SECURE,
@@ -69,10 +69,10 @@ describe('kafka/config/node-security', () => {
       { ...OPTIONAL_CERTIFICATES, ...ACLS, 'super.users': 'User:admin;User:ANONYMOUS' },
       { ...SECURE, 'listener.name.sasl_ssl.ssl.client.auth': 'requested' },
       { ...SECURE, 'http.address': ':9644', 'schema.registry.address': ':8081' },
-      { ...CERTIFIED, ...SWITCHES },
-      { ...CERTIFIED, ...SWITCHES, ...IMAGE },
-      { ...CERTIFIED, ...SWITCHES, ...IMAGE, 'http.tls': 'proxy' },
-      { ...CERTIFIED, ...CONTROLLER, ...SWITCHES },
+      { ...CERTIFIED, ...EXPLICIT },
+      { ...CERTIFIED, ...EXPLICIT, ...IMAGE },
+      { ...CERTIFIED, ...EXPLICIT, ...IMAGE, 'http.tls': 'proxy' },
+      { ...CERTIFIED, ...CONTROLLER, ...EXPLICIT },
     ]) {
       assert.deepEqual(securityOf(lines).violations, [], JSON.stringify(lines))
     }
@@ -97,14 +97,10 @@ describe('kafka/config/node-security', () => {
       [{ ...SECURING, ...ACLS }, 'ssl.links.optional=false'],
       [{ ...SECURING, listeners: local }, 'ssl.links.optional=false'],
       [{ ...SECURE, 'http.address': ':9644', 'http.tls': 'none' }, 'http.tls=node'],
-      [{ ...SECURE, ...IMAGE }, 'http.tls=node'],
-      [{ ...SECURE, 'http.insecure': 'true', 'http.tls': 'proxy' }, 'remove http.insecure'],
       [{ ...OPEN, listeners: 'PLAINTEXT://127.0.0.1:9092,CONTROLLER://:9093' }, 'CONTROLLER:SSL'],
       [{ 'schema.registry.address': ':8081' }, 'schema.registry.address=127.0.0.1:8081'],
       [{ 'http.monitoring.address': ':9744' }, 'http.monitoring.address=127.0.0.1:9744'],
       [{ 'http.address': '127.0.0.1.example.org:1' }, 'http.address=127.0.0.1:1'],
-      [{ ...OPEN, 'http.login': 'true' }, 'remove http.login'],
-      [{ ...SECURE, 'http.login': 'false' }, 'Remove http.login'],
       [
         { listeners: 'SSL://:9092', 'super.users': 'User:a' },
         `authorizer.class.name=${AUTHORIZER}`,
@@ -131,14 +127,11 @@ describe('kafka/config/node-security', () => {
     assert.match(adviceOf({ ...PASSWORDS, listeners: SECURING.listeners }), /securing-a-running/)
   })
 
-  it('advises keeping a removed switch for a rollback', () => {
-    const { notes } = settingsOf({ ...CERTIFIED, ...SWITCHES }).origin
-    assert.match(String(notes), /http.login was removed.*only once you will not roll back/)
-  })
-
-  it('reads a removed switch from the variables of Kafka images too', () => {
+  it('rejects a setting that asks for an HTTP login, also in the environment', () => {
+    const advice = /client listener authenticates; remove this setting/
+    assert.throws(() => settingsOf({ ...OPEN, 'http.login': 'true' }), advice)
     const environment = { KAFKA_NODE_ID: '1', KAFKA_HTTP_LOGIN: 'true' }
-    assert.equal(nodeSecurity(loadSettings({ environment })).violations.length, 1)
+    assert.throws(() => loadSettings({ environment }), advice)
   })
 
   it('makes the first users administrators, unless the settings name others', () => {

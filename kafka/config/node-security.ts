@@ -48,7 +48,7 @@ const MAP = 'listener.security.protocol.map'
 const MONITORING = 'http.monitoring.address'
 /** These steps keep an open listener, so they would open a cluster that has none. */
 const OPEN_GUIDE = 'docs/operate/security.md#securing-a-running-cluster'
-export const UPGRADE_GUIDE = 'CHANGELOG.md#security-settings'
+const UPGRADE_GUIDE = 'CHANGELOG.md#security-settings'
 const ALLOW_EVERYONE = 'allow.everyone.if.no.acl.found'
 
 /** Security depends only on static settings, which all copies of a Settings object share. */
@@ -82,7 +82,6 @@ function derive(settings: Settings): NodeSecurity {
     ...administratorViolations(settings, clients, authorization),
     ...peerViolations(settings, clients, derived),
     ...httpViolations(settings, derived),
-    ...removedSwitchViolations(settings, derived),
   ]
   return { ...derived, violations }
 }
@@ -328,36 +327,4 @@ function httpViolations(settings: Settings, { requiresLogin, httpTls }: Derived)
       `ssl.keystore.location, or http.tls=proxy if a proxy provides TLS, or set ${local}`
     )
   })
-}
-
-/** A removed switch is tolerated, unless the rules give something else than it asks for. */
-function removedSwitchViolations(settings: Settings, derived: Derived): string[] {
-  const { requiresLogin, httpTls } = derived
-  const { 'http.login': login, 'http.insecure': insecure } = settings.origin.removed ?? {}
-  const violations: string[] = []
-  if (login === true && !requiresLogin) {
-    violations.push(
-      'http.login was removed, and HTTP needs a login only if a client listener authenticates. ' +
-        `Add a SASL listener (${OPEN_GUIDE}), or remove http.login to serve HTTP without a login`,
-    )
-  }
-  if (login === false && requiresLogin) {
-    violations.push('HTTP needs a login, because clients authenticate. Remove http.login')
-  }
-  const isReachedDirectly =
-    remoteHttpAddresses(settings).some(([name]) => httpTls !== 'proxy' || name === MONITORING) ||
-    monitoredListeners(settings).some(isRemote)
-  if (
-    insecure === true &&
-    requiresLogin &&
-    isReachedDirectly &&
-    settings.text('http.tls') !== 'node'
-  ) {
-    violations.push(
-      'http.insecure was removed, and other machines need a login and TLS for HTTP. Give ' +
-        'Prometheus a user and https:// targets, and ' +
-        (httpTls === 'proxy' ? 'remove http.insecure=true' : 'add http.tls=node'),
-    )
-  }
-  return violations
 }

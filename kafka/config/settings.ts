@@ -71,8 +71,6 @@ export interface SettingsOrigin {
   readonly notes?: readonly string[]
   /** The file from which the settings were read, if any. */
   readonly file?: string | undefined
-  /** The values that were given for the removed switches `http.login` and `http.insecure`. */
-  readonly removed?: Readonly<Record<string, boolean>>
 }
 
 export class Settings {

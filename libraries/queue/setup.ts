@@ -371,9 +371,6 @@ function settingsOf<T>(plan: Plan<T>, support: BrokerSupport, current: QueueSett
     ['concurrencyPerKey', KEY_CONCURRENCY, `${plan.concurrencyPerKey ?? 0}`, '0'],
     ['rateLimit.perKey', KEY_RATE, `${keyRateLimit?.max ?? 0}`, '0'],
   ] as const) {
-    // These settings cannot be stored at all before an upgrade is finalized.
-    const isUnused = setting.startsWith('share.key.') && value === unset
-    if (isUnused && current.get(setting) === unset) continue
     if (current.has(setting)) settings[setting] = value
     else if (value !== unset) {
       throw new UserError(`the option ${option} needs Odradek; this broker has no ${setting}`, 1, {

@@ -1,16 +1,27 @@
 import assert from 'node:assert/strict'
-import { jsonIn } from '../client/group/numeric-json.ts'
+import { deflateRawSync } from 'node:zlib'
+import { jsonIn } from '../client/group/metadata-json.ts'
 import { metadataOf, progressIn } from './offset-metadata.ts'
 
 describe('libraries/streams/offset-metadata', () => {
   const processed = { toOffset: 9, last: { ms: 5, tie: '\xff\0 1', offset: 8 } }
   const progress = { timeMs: 4, reachedMs: 6, processed, loops: ['a b 1'], migrated: [1, 0, 2] }
 
-  it('reads notes that are one integer, and notes that are plain JSON', () => {
-    const metadata = metadataOf('shop-1', progress)
-    assert.match(metadata, /^shop-1( -?\d+)+$/)
-    const plain = metadata.replace(/\d+$/, (digits) => JSON.stringify(jsonIn(digits)))
-    for (const text of [metadata, plain]) assert.deepEqual(progressIn(text), progress)
+  it('writes short and long notes as one word', () => {
+    for (const length of [1, 500]) {
+      const noted = { ...progress, loops: Array<string>(length).fill('a b 1') }
+      const metadata = metadataOf('shop-1', noted)
+      assert.deepEqual(progressIn(metadata), noted)
+      assert.partialDeepStrictEqual(jsonIn(metadata.split(' ').at(-1)), { loops: noted.loops })
+    }
+  })
+
+  it('reads notes that were stored as one integer', () => {
+    const json = Buffer.from('{"loops":["a b 1"]}')
+    for (const bytes of [json, Buffer.concat([Buffer.of(1), deflateRawSync(json)])]) {
+      const metadata = `shop-1 4 6 -1 -1 -1 -1 ${BigInt(`0x${bytes.toString('hex')}`)}`
+      assert.deepEqual(progressIn(metadata), { timeMs: 4, reachedMs: 6, loops: ['a b 1'] })
+    }
   })
 
   it('knows nothing of an offset that another program has committed', () => {

@@ -5,9 +5,9 @@
  *
  *     ID timeMs reachedMs processed.toOffset processed.last.ms processed.last.offset delayMs notes
  *
- * `notes` is JSON in one of the forms of numeric-json.ts.
+ * `notes` is JSON in one of the forms of metadata-json.ts.
  */
-import { digitsOf, jsonIn } from '../client/group/numeric-json.ts'
+import { jsonIn, wordOf } from '../client/group/metadata-json.ts'
 import { migrationNotesOf } from './migrations/notes.ts'
 import { processedWithoutTie } from './migrations/old-records.ts'
 import type { Notes, Position, TopicPartition } from './partition.ts'
@@ -31,11 +31,11 @@ export function metadataOf(transactionalId: string, progress: Progress): string 
     ...migrationNotesOf(progress),
   }
   const json = JSON.stringify({ ...ofStores, loops, followers, samples, reports, ahead, tie, keys })
-  const notes = json === '{}' ? -1 : digitsOf(json)
+  const notes = json === '{}' ? -1 : wordOf(json)
   const sorted = [toOffset, last?.ms ?? -1, last?.offset ?? -1]
-  const numbers = [timeMs, reachedMs, ...sorted, delayMs, notes]
-  while (numbers.at(-1) === -1) numbers.pop()
-  return [transactionalId, ...numbers].join(' ')
+  const fields = [timeMs, reachedMs, ...sorted, delayMs, notes]
+  while (fields.at(-1) === -1) fields.pop()
+  return [transactionalId, ...fields].join(' ')
 }
 
 export function transactionalIdIn(metadata: string): string {

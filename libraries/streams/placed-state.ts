@@ -23,9 +23,10 @@ import {
 } from './graph/partitioners.ts'
 import { TopicChangelog } from './state/changelog.ts'
 import { CLOCK_KEY, PREFIX, UINT32_BYTES, uint32At } from './state/layout.ts'
-import { querySourceOf } from './stores/foreign-records.ts'
+import { querySourceOf, rewriterOf } from './stores/foreign-records.ts'
 import type { SchemaWaiter } from './stores/schema-codecs.ts'
 import type { Store } from './stores/store.ts'
+import { sourceOf } from './stores/store-form.ts'
 
 export const PLACEMENT_NOTE = 'placement '
 /** The limit on the misplaced keys that a scan remembers, in case their tombstones follow. */
@@ -93,7 +94,10 @@ export class PlacedState {
     const { cluster, waiter } = this.#deps
     const ranges = await lookUpRanges(remoteRequests(cluster), store.changelog)
     if (ranges.length < 2) return true
-    const source = querySourceOf(store, waiter())
+    // This check precedes the migration, so a handler's keys may still be as they were written.
+    const source = store.handler
+      ? { ...sourceOf(store), rewrite: rewriterOf(store, waiter()) }
+      : querySourceOf(store, waiter())
     for (const { partition, earliest, latest } of ranges) {
       if (earliest === latest) continue
       const isMisplaced = (key: string) =>

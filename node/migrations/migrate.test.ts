@@ -14,6 +14,7 @@ import { ControllerFixture } from '../../kafka/metadata/testing/controller-fixtu
 import { idOf } from '../../kafka/metadata/testing/records.ts'
 import { completeSummary } from './backup-summary.ts'
 import { migrate } from './migrate.ts'
+import type { SummarizedMirror } from './steps.ts'
 
 const source = {} as MirrorSource
 
@@ -29,6 +30,7 @@ describe('node/migrations', () => {
       const fixture = await ControllerFixture.start({ seed, migrate: (it) => migrate(it, SILENT) })
       const { quorum, random, scheduler } = fixture
       const isRenumbered = random.chance(0.8)
+      const mirror: SummarizedMirror = { id: 'mirror', source, back: { isRenumbered } }
       const topics = Array.from({ length: 900 }, (_, at) => ({
         id: idOf(at + 1),
         role: random.pick(['own', 'returned', 'returned', 'returned'] as const),
@@ -38,9 +40,9 @@ describe('node/migrations', () => {
         {
           type: 'FeatureLevelRecord',
           name: RECORDS_FEATURE,
-          featureLevel: random.below(5),
+          featureLevel: random.below(6),
         } as const,
-        mirrorRecord({ id: 'mirror', source, back: { isRenumbered, isDone: false } }),
+        mirrorRecord(mirror),
         ...topics.map(({ id, role }) => roleRecord(id, role)),
         ...topics.flatMap(({ id, note }) => (note ? returnNoteRecord(id, 'renumbered', note) : [])),
       ]
@@ -58,7 +60,7 @@ describe('node/migrations', () => {
       quorum.onPropose = undefined
       await scheduler.runFor(1000)
 
-      assert.equal(levelOfRecords(fixture.image), 5)
+      assert.equal(levelOfRecords(fixture.image), 6)
       for (const { id, role, note } of topics) {
         const expected = note ?? (isRenumbered && role === 'returned' ? 'true' : undefined)
         assert.equal(returnNote(fixture.image, id, 'renumbered'), expected)

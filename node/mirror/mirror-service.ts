@@ -136,9 +136,7 @@ export class MirrorService {
       await this.#decide((view) => decidePromote(view, mirrorId, topics))
     } else if (action === 'delete') await this.#decide((view) => decideDelete(view, mirrorId))
     else if (action === 'return' || action === 'return-renumbered' || action === 'returned') {
-      const [isRenumbered, isDone] = [action === 'return-renumbered', action === 'returned']
-      const back = { isRenumbered, isDone }
-      await this.#decide((view) => decideReturn(view, mirrorId, back, topics, request.anchors))
+      await this.#decide((view) => decideReturn(view, mirrorId, topics, request.anchors))
     } else throw new Unavailable(INVALID_REQUEST, `The mirror action '${action}' is not valid`)
     return mirrorId
   }

@@ -89,7 +89,7 @@ describe('node/peers/server', () => {
     const older = { ...helloOf(identityOf(3), 1), metadataVersionMin: 1, metadataVersionMax: 2 }
     for (const [other, expected] of [
       [later, /versions 7 to 9.* 2 to 2/],
-      [{ ...helloOf(identityOf(4), 1), softwareVersion: '0.6.0' }, /node 4 runs 0.6.0, .*to 0.7.0/],
+      [{ ...helloOf(identityOf(4), 1), softwareVersion: '0.7.0' }, /node 4 runs 0.7.0, .*to 0.8.0/],
       [older, /node 3 .*metadata.version 1 to 2, .*node 1/],
     ] as const) {
       const caller = new Caller()

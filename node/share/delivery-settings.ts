@@ -1,11 +1,9 @@
 /** Reads the delivery settings of share groups, and caches them until the metadata changes. */
-import { KEYS_LEVEL } from '../../base/wire/queue/key-id.ts'
 import { SHARE_TOPICS, shareTopicsOf } from '../../base/wire/queue/share-topics.ts'
 import { isQueue } from '../../kafka/config/topic-log-config.ts'
 import { resetDurationMs } from '../../kafka/config/validators.ts'
 import type { ClusterView } from '../../kafka/coordinator/group/cluster-view.ts'
 import type { DeliverySettings } from '../../kafka/coordinator/share/leader/settings.ts'
-import { levelOfRecords } from '../../kafka/metadata/image/features.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
 
 /** The level of `share.version` that enables dead-letter topics (KIP-1191). */
@@ -64,7 +62,6 @@ function deliverySettings(
     retryBackoffMaxMs: number('share.retry.backoff.max.ms'),
     deliveryDelayMs: number('share.delivery.delay.ms'),
     isKeyed: isOfQueue || keyConcurrency > 0 || keyRateLimit > 0,
-    storesPositions: levelOfRecords(image) >= KEYS_LEVEL,
     keyConcurrency,
     keyRateLimit,
     keyRateIntervalMs: number('share.key.rate.limit.interval.ms'),

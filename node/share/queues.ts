@@ -20,7 +20,6 @@ import {
 import {
   ADD,
   DECLARE,
-  ENABLE_TICK_IDS,
   type JobOperation,
   type JobResult,
   type QueueJobsRequest,
@@ -214,9 +213,6 @@ export class Queues implements QueuesPort {
     const errorCode = readerError(replica)
     if (replica === undefined || errorCode !== NONE)
       return { errorCode, message: errorName(errorCode) }
-    if (operations.length === 1 && operations[0]!.kind === ENABLE_TICK_IDS) {
-      return { errorCode, results: [{ errorCode, existed: true, offset: -1 }], schedules: [] }
-    }
     if (!this.#isQueue(topic) && operations.some(({ kind }) => kind === REPLAY)) {
       return { errorCode: POLICY_VIOLATION, message: `Topic ${topic} is not a job queue.` }
     }

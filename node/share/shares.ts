@@ -4,14 +4,12 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Turn } from '../../base/turn.ts'
-import { KEYS_LEVEL } from '../../base/wire/queue/key-id.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
 import type { CoordinatorTopic } from '../../kafka/coordinator/coordinator.ts'
 import type { ClusterView } from '../../kafka/coordinator/group/cluster-view.ts'
 import type { HeapShortage } from '../../kafka/coordinator/shard.ts'
 import { ShareFetches } from '../../kafka/coordinator/share/leader/share-fetches.ts'
 import { ShareCoordinator } from '../../kafka/coordinator/share/share-coordinator.ts'
-import { levelOfRecords } from '../../kafka/metadata/image/features.ts'
 import type { AdmitState } from '../../kafka/state-budget.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { Partitions } from '../replicas/partitions.ts'
@@ -89,9 +87,7 @@ export class Shares {
     const replays = new GroupQueries(deps)
     const isRunning = async (groupId: string, topic: string) => {
       if (settingsOf(groupId, topic).isPaused) return false
-      const hasWorkers = await replays.isSubscribed({ groupId, topic })
-      // Below this level, the coordinator may never be able to respond.
-      return hasWorkers ?? (levelOfRecords(image()) < KEYS_LEVEL ? true : undefined)
+      return replays.isSubscribed({ groupId, topic })
     }
     this.queues = new Queues({ ...deps, clock, settings, states: calls, led, replays, isRunning })
   }

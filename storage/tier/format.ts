@@ -132,13 +132,10 @@ const hex = (value: number): string => value.toString(16).padStart(8, '0')
 /** Abbreviates a recovery ID. Epochs and versions are comparable only within one history. */
 export const historyOf = (recoveryId: string): string => hex(crc32c(Buffer.from(recoveryId)))
 
-/** Nothing reads this prefix; see docs/internals/migrations.md#due-for-deletion. */
-const RANDOM_PREFIX = 'c1a1'
-
 /** Returns a name that is never used again. */
 export function newName(offset: number, writer: Writer, random: Random): string {
   const { leaderEpoch, version, history } = writer
-  const unique = RANDOM_PREFIX + random.bytes(6).toString('hex')
+  const unique = random.bytes(8).toString('hex')
   return [String(offset).padStart(20, '0'), leaderEpoch, version, history, unique].join('-')
 }
 

@@ -118,7 +118,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['libraries/streams/flow/calls/each.test.ts', 'Date', 'a type that JSON does not preserve'],
   ['libraries/streams/time/calendar.ts', 'Date', 'counts the days of a date'],
   ['libraries/streams/flow/source-options.ts', 'Date', 'the type of an option'],
-  ['libraries/client/group/numeric-json.ts', 'node:zlib', 'synchronous and pure'],
+  ['libraries/client/group/metadata-json.ts', 'node:zlib', 'synchronous and pure'],
   ['libraries/streams/stores/pending.ts', 'node:v8', 'serializes values that have no codec'],
   ['libraries/streams/process.ts', '*', 'the host name and the cache directory'],
   ['libraries/client/options/signals.ts', '*', 'handles process signals'],

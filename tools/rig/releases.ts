@@ -31,5 +31,5 @@ export const PREVIOUS_RELEASE: Release = RELEASES.at(-1)!
 
 /** The releases whose nodes can run beside the current code, from its `OLDEST_PEER` on. */
 export const PEER_RELEASES: readonly Release[] = RELEASES.slice(
-  RELEASES.findIndex(({ name }) => name === '0.7.0'),
+  RELEASES.findIndex(({ name }) => name === '0.8.0'),
 )

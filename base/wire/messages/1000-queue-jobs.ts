@@ -38,8 +38,6 @@ export const REPLAY = 8
 export const CONFIRM = 9
 /** Fails unless the topic has `queue.enable=true`, or lacks a value and the client may set it. */
 export const DECLARE = 10
-/** Does nothing, and responds with `existed`; see docs/internals/migrations.md#due-for-deletion. */
-export const ENABLE_TICK_IDS = 11
 
 /** The offset in the result of a FIND whose ID is that of the ticks of one of its schedules. */
 export const OF_SCHEDULE = -2

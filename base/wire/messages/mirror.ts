@@ -67,7 +67,8 @@ const alterRequest = struct({
 /**
  * `connect` creates the mirror or changes its source's settings, `add` creates or grows topics, and
  * `position` stores the positions of groups. `discard` deletes copies that have not been promoted.
- * The last three record the progress of the way back.
+ * `return` records the progress of the way back. The last two mean the same; see
+ * docs/internals/migrations.md#due-for-deletion.
  */
 export type MirrorAction =
   | 'connect'
@@ -89,11 +90,6 @@ export type MirrorGroup = Infer<typeof group>
 export interface Mirror {
   readonly id: string
   readonly source: MirrorSource
-  /** Only written; see docs/internals/migrations.md#due-for-deletion. */
-  readonly back?: {
-    readonly isRenumbered: boolean
-    readonly isDone: boolean
-  }
 }
 
 export interface PartitionStatus {

@@ -6,9 +6,6 @@
 /** The ID of all jobs without a key. */
 export const NO_KEY = 0
 
-/** The level of `odradek.version` from which state that refers to keys can be stored. */
-export const KEYS_LEVEL = 6
-
 export function keyIdOf(key: Uint8Array | null, start = 0, end = key?.length ?? 0): number {
   if (key === null) return NO_KEY
   let low = 0x811c9dc5 ^ (end - start)

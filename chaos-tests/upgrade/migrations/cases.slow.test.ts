@@ -26,7 +26,7 @@ describe('chaos-tests/upgrade/migrations', () => {
           await until('the data is migrated', () => migration.isMigrated(server.ports.kafka))
           await server.stop()
         }
-        assert.deepEqual(steps(), [migration.step])
+        assert.equal(steps().filter((step) => step === migration.step).length, 1)
       } finally {
         await server.remove()
       }

@@ -42,7 +42,7 @@ export const MIGRATION_CASES: readonly MigrationCase[] = [
         .request(undefined, apiVersions, software)
         .finally(() => cluster.close())
       return finalizedFeatures.some(
-        ({ name, maxVersionLevel }) => name === 'odradek.version' && maxVersionLevel === 5,
+        ({ name, maxVersionLevel }) => name === 'odradek.version' && maxVersionLevel === 6,
       )
     },
   },

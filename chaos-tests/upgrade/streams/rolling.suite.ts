@@ -29,7 +29,6 @@ describe('chaos-tests/upgrade/streams: the previous release', function () {
   })
 
   for (const [title, plan] of Object.entries(PLANS)) {
-    // The previous release does not find some rows of the second fixture until they are migrated.
     const name = plan.startsWith('+previous') ? '0.2.0+0.7.0' : '0.1.0+0.2.0'
     it(`gives the results of brute force in ${title}, from ${name}`, async () => {
       const fixture = readStreamFixture(name)

@@ -21,10 +21,6 @@ import { Problems } from '../../../kafka/config/problems.ts'
 import type { Settings } from '../../../kafka/config/settings.ts'
 import { rejectForeignDirectories } from '../../../kafka/metadata/identity/foreign-directories.ts'
 import { ClientError } from '../../../libraries/client/errors.ts'
-import {
-  isSecurityUpgrade,
-  uncheckedAccessChanges,
-} from '../../../node/migrations/security-switches.ts'
 import { Bucket } from '../../../storage/tier/bucket.ts'
 import { brokersOf } from '../../client/brokers.ts'
 import { httpUrlOf } from '../../client/http-address.ts'
@@ -157,9 +153,6 @@ async function nodeFindings(
   for (const says of securityProblems(settings, new RealDisk())) {
     findings.push(finding('security', 'fail', says))
   }
-  for (const says of uncheckedAccessChanges(settings, new RealDisk())) {
-    findings.push(finding('security', 'warn', says))
-  }
   const directories = new Set([...settings.logDirectories, settings.metadataDirectory])
   for (const directory of directories) {
     const isHidden = unit !== undefined && isHiddenBy(unit, directory)
@@ -240,16 +233,6 @@ function peerFindings(settings: Settings, brokers: readonly { brokerId: number }
   const nodeIds = brokers.map(({ brokerId }) => brokerId)
   problems.check(() => expectNoLostPeers(settings, nodeIds))
   return [...problems.messages].map((says) => finding('security', 'fail', says))
-}
-
-/** Reports that `peerFindings` could not run, if it could stop this node's upgrade. */
-function skippedPeerFindings(settings: Settings): Finding[] {
-  const admitsNobody = settings.controllerListener && nodeSecurity(settings).peers === 'nobody'
-  if (!admitsNobody || !isSecurityUpgrade(settings, new RealDisk())) return []
-  const says =
-    'skipped the check for other nodes: without a certificate, this node starts only if it is ' +
-    'the only one in its cluster; run doctor with --command-config while the cluster is running'
-  return [finding('security', 'warn', says)]
 }
 
 function certificateFindings(settings: Settings): Finding[] {
@@ -355,9 +338,6 @@ async function clusterFindings(
         ? `the listener at ${bootstrap} is secured; pass --command-config with a client's settings`
         : `cannot reach a broker at ${bootstrap}; ${advice} --bootstrap HOST:PORT`
     findings.push(finding('cluster', verdict, rejectedCertificate(error) ?? says))
-  }
-  if (settings !== undefined && reachedId === undefined) {
-    findings.push(...skippedPeerFindings(settings))
   }
   const isRequired = options.http !== undefined
   if (reachedId === undefined && !isRequired) return findings

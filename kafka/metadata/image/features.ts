@@ -4,8 +4,6 @@
  */
 
 import { UNSUPPORTED_VERSION } from '../../../base/wire/errors.ts'
-import { KEYS_LEVEL } from '../../../base/wire/queue/key-id.ts'
-import { SHARE_TOPICS, shareTopicsOf } from '../../../base/wire/queue/share-topics.ts'
 import { levelOfTopicSetting, TOPIC_SETTINGS } from '../../config/topic-settings.ts'
 import type { FeatureRange } from '../../control.ts'
 import { PEER_VERSIONS } from '../../peer-versions.ts'
@@ -40,12 +38,11 @@ const SHARE_VERSION = 2
  */
 export const RECORDS_FEATURE = 'odradek.version'
 /** The level that every supported peer has. Nothing up to this level needs a check. */
-const BASE_LEVEL = 5
+const BASE_LEVEL = 6
 /** The record types that need a higher level. All that one release adds share the next level. */
 export const RECORD_LEVELS: Partial<Record<RecordName, number>> = {}
 export const RECORDS_VERSION: number = Math.max(
   BASE_LEVEL,
-  KEYS_LEVEL,
   ...Object.values(RECORD_LEVELS),
   ...Object.keys(PEER_VERSIONS).map(Number),
   ...TOPIC_SETTINGS.map(({ level }) => level),
@@ -111,8 +108,5 @@ export function requireFinalized(image: MetadataImage, records: readonly Metadat
 
 function levelOfRecord(record: MetadataRecord): number {
   if (record.type !== 'ConfigRecord') return RECORD_LEVELS[record.type] ?? 0
-  const { name, value } = record
-  const names = name === SHARE_TOPICS ? shareTopicsOf(value).map((one) => one.name) : [name]
-  const limitsKeys = value !== null && names.some((one) => one?.startsWith('share.key.'))
-  return limitsKeys ? KEYS_LEVEL : levelOfTopicSetting(name, value)
+  return levelOfTopicSetting(record.name, record.value)
 }

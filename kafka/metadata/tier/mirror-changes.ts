@@ -177,11 +177,10 @@ export function decideNote({ image }: View, note: MirrorNote): Decision<undefine
 export function decideReturn(
   { image }: View,
   mirrorId: string,
-  back: NonNullable<Mirror['back']>,
   topics: readonly MirrorTopic[],
   anchors: readonly Anchor[],
 ): Decision<undefined> {
-  const mirror = expectMirror(image, mirrorId)
+  expectMirror(image, mirrorId)
   const recordsOf = ({ name, configs }: MirrorTopic) => {
     const topic = image.topics.get(name)
     if (topic === undefined) return []
@@ -189,11 +188,7 @@ export function decideReturn(
     const notes = configs.map((note) => returnNoteRecord(topic.id, note.name, note.value))
     return [roleRecord(topic.id, 'returned'), ...notes]
   }
-  if (topics.length === 0 && mirror.back === undefined) return changed([])
-  // The summary keeps the numbering of the first run.
-  const { isRenumbered } = mirror.back ?? back
   return changed([
-    mirrorRecord({ ...mirror, back: { ...back, isRenumbered } }),
     ...topics.flatMap(recordsOf),
     ...anchors.flatMap(({ topic, partition, offset, sourceOffset }) => {
       const { id, partitions = [] } = image.topics.get(topic) ?? {}

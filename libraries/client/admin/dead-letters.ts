@@ -4,7 +4,6 @@
 import { messageOf, UserError } from '../../../base/errors.ts'
 import { checkOptionNames } from '../../../base/option-names.ts'
 import { MESSAGE_TOO_LARGE, TOPIC_AUTHORIZATION_FAILED } from '../../../base/wire/errors.ts'
-import { KEYS_LEVEL } from '../../../base/wire/queue/key-id.ts'
 import type { ReplayProgress } from '../../../base/wire/queue/replay-progress.ts'
 import { SHARE_TOPICS } from '../../../base/wire/queue/share-topics.ts'
 import type { Cluster } from '../cluster.ts'
@@ -244,16 +243,13 @@ export class DeadLetters {
     throw new UserError(text, 1, { code: 'conflict' })
   }
 
-  /** Kafka and earlier releases do not merge marks, so overlapping calls would lose them. */
+  /** Other brokers do not merge marks, so overlapping calls would lose them. */
   async #expectKeyMarks(): Promise<void> {
     if (this.#key === undefined) return
-    const level = await featureLevelOf(this.#cluster, 'odradek.version')
-    if (level !== undefined && level >= KEYS_LEVEL) return
+    if (((await featureLevelOf(this.#cluster, 'odradek.version')) ?? 0) >= 6) return
     const text =
-      level === undefined
-        ? 'replaying or discarding by key needs an Odradek cluster; leave out the key'
-        : `replaying or discarding by key needs level ${KEYS_LEVEL} of odradek.version; upgrade ` +
-          'all nodes, then run `odradek cluster finalize`'
+      'replaying or discarding by key needs an Odradek cluster at level 6 of odradek.version; ' +
+      'leave out the key'
     throw new UserError(text, 1, { code: 'unsupported' })
   }
 

@@ -11,7 +11,7 @@ import {
   TOPIC_AUTHORIZATION_FAILED,
 } from '../../../base/wire/errors.ts'
 import { hasCode } from '../errors.ts'
-import { jsonIn } from '../group/numeric-json.ts'
+import { jsonIn } from '../group/metadata-json.ts'
 import type { AdminRequests } from './requests.ts'
 import { committedTopics, rebuildAdvice, verdictOrUnknown } from './stream-rebuild.ts'
 import {

@@ -1,6 +1,5 @@
 /** Hands a partition from owner to owner, and compares what they handle with a set of records. */
 import assert from 'node:assert/strict'
-import { deflateRawSync } from 'node:zlib'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { SEED, shortOrLong } from '../../../base/testing/test-run.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
@@ -118,7 +117,7 @@ describe('libraries/client/consume/finished-offsets', () => {
     }
   })
 
-  it('keeps the partition count readable as one number', () => {
+  it('keeps the partition count readable', () => {
     const finished = { ranges: [[8, 9] as const], epoch: 3 }
     for (const count of [1, 6, 100_000]) {
       const [writer, reader] = [new FirstCounts(), new FirstCounts()]
@@ -130,16 +129,10 @@ describe('libraries/client/consume/finished-offsets', () => {
     }
   })
 
-  it('reads a list that is not written as one integer', () => {
-    const json = JSON.stringify(['id', 7, 3, 1, 1])
-    for (const text of [json, `z${deflateRawSync(json).toString('base64')}`]) {
-      for (const first of ['', 'odradek.first.partitions=6']) {
-        const metadata = `${first} odradek.finished=${text}`.trim()
-        assert.deepEqual(finishedIn(metadata, 'id', 7), { ranges: [[8, 9]], epoch: 3 })
-        const reader = new FirstCounts()
-        reader.learn([{ topic: 't', partition: 0, offset: 7, epoch: -1, metadata }])
-        assert.equal(reader.metadataOf('t'), first)
-      }
+  it('reads a list that was stored as an integer or as a fraction', () => {
+    const digits = BigInt(`0x${Buffer.from('["id",7,3,1,1]').toString('hex')}`)
+    for (const prefix of ['odradek.finished=', `odradek.first.partitions=6.${'0'.repeat(20)}`]) {
+      assert.deepEqual(finishedIn(prefix + digits, 'id', 7), { ranges: [[8, 9]], epoch: 3 })
     }
   })
 

@@ -3,7 +3,8 @@
  * metadata lists them, so that the partition's next owner can skip them. The list is valid only for
  * the topic ID and the offset that it names.
  */
-import { digitsOf, jsonIn } from '../group/numeric-json.ts'
+import { jsonIn, wordOf } from '../group/metadata-json.ts'
+import { withoutFraction } from '../migrations/numeric-json.ts'
 
 export type OffsetRange = readonly [from: number, to: number]
 
@@ -17,13 +18,6 @@ export interface FinishedOffsets {
 /** Kafka's default `offset.metadata.max.bytes`. */
 const METADATA_BYTES_MAX = 4096
 const PREFIX = 'odradek.finished='
-/**
- * The previous release parses all that follows the prefix of `FirstCounts` as one number, and can
- * skip an added partition if that fails. A fraction this small leaves the number unchanged.
- */
-const FRACTION = `.${'0'.repeat(20)}`
-/** The reader also accepts the prefix after a space, in place of the fraction. */
-const LIST = /^(?:(?:\S+ )?odradek\.finished=|odradek\.\S*?\.0{20})(\S+)$/
 
 /** Extends the metadata of `FirstCounts`. Returns undefined if the list does not fit. */
 export function withFinished(
@@ -33,8 +27,8 @@ export function withFinished(
   { ranges, epoch }: FinishedOffsets,
 ): string | undefined {
   const lengths = ranges.flat().map((bound, at, bounds) => bound - (bounds[at - 1] ?? offset))
-  const digits = digitsOf(JSON.stringify([topicId, offset, epoch, ...lengths]))
-  const whole = (metadata === '' ? PREFIX : metadata + FRACTION) + digits
+  const list = PREFIX + wordOf(JSON.stringify([topicId, offset, epoch, ...lengths]))
+  const whole = metadata === '' ? list : `${metadata} ${list}`
   return whole.length <= METADATA_BYTES_MAX ? whole : undefined
 }
 
@@ -43,7 +37,8 @@ export function finishedIn(
   topicId: string | undefined,
   offset: number,
 ): FinishedOffsets | undefined {
-  const list = jsonIn(LIST.exec(metadata)?.[1])
+  const last = withoutFraction(metadata).split(' ').at(-1)!
+  const list = last.startsWith(PREFIX) ? jsonIn(last.slice(PREFIX.length)) : undefined
   if (!Array.isArray(list) || list[0] !== topicId || list[1] !== offset) return undefined
   const [epoch, ...lengths] = list.slice(2) as [number, ...number[]]
   const ranges: OffsetRange[] = []

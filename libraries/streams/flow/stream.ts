@@ -615,12 +615,6 @@ export class Flow {
         this.#claim(name)
         return this.#streamOf(this.#repartition(from, topic, keyOf), newKey, codec)
       },
-      ordered: () => {
-        throw new UserError(
-          'a stream has no ordered(), because its records are always in order; ' +
-            'to wait for a quiet partition, pass { strict: true } to stream()',
-        )
-      },
       to: (topic: Topic<unknown, unknown>, keyOf?: Change) => {
         this.#add(sink(from, topic, false, keyOf))
       },

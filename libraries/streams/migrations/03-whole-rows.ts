@@ -21,7 +21,7 @@ export const wholeRows: Step = {
     for (const table of position.hasWholeRows ? [] : tables) {
       if (await hasCurrentChangelog(access, table, position)) await replaceRows(migration, table)
     }
-    return { hasWholeRows: true }
+    return {}
   },
 }
 

@@ -3,13 +3,12 @@
 export interface MigrationNotes {
   /**
    * For each step, a checksum of the names of the stores that it has finished. A store that returns
-   * to the program changes the checksum, and is therefore migrated too. Release 0.7.0 removes this
-   * note when it commits.
+   * to the program changes the checksum, and is therefore migrated too.
    */
   readonly migrated?: readonly number[] | undefined
   /** The handlers that have separate state for equal keys, which step 1 cannot merge. */
   readonly withEqualKeys?: readonly string[] | undefined
-  /** Set once step 3 has run. Without it, release 0.7.0 reads the table's topic again. */
+  /** Releases up to 0.8.0 set this once the rows were whole. Only step 3 reads it. */
   readonly hasWholeRows?: true | undefined
   /** Set once the stores have been scanned: the lowest and the highest rounded number, if any. */
   readonly rounded?: readonly number[] | undefined
@@ -17,11 +16,10 @@ export interface MigrationNotes {
 
 /** Returns the notes that every later commit of a partition must repeat. */
 export function migrationNotesOf(notes: MigrationNotes): MigrationNotes {
-  const { migrated, withEqualKeys, hasWholeRows, rounded } = notes
+  const { migrated, withEqualKeys, rounded } = notes
   return {
     ...(migrated && { migrated }),
     ...(withEqualKeys && { withEqualKeys }),
-    ...(hasWholeRows && { hasWholeRows }),
     ...(rounded && { rounded }),
   }
 }

@@ -7,7 +7,8 @@
 /**
  * Returns the time of a record that release 0.1.0 has repartitioned, or undefined if its stamp is
  * valid. That release wrote only a header with the time in decimal, or none if that was the
- * timestamp, and could pass on the stamp of an earlier topic in front of it.
+ * timestamp, and could pass on the stamp of an earlier topic in front of it. Releases up to 0.8.0
+ * repeated the time of their own stamp in that header.
  */
 export function unstampedMsOf(
   stampMs: number | undefined,

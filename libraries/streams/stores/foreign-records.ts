@@ -74,10 +74,9 @@ export function rewriterOf(store: Store, waiter: SchemaWaiter): StoreSource['rew
   return (record) => waiter.run(() => rewrite(record))
 }
 
-/** Describes a store's changelog for a copy that is queried by keys in their own encoding. */
+/** Describes the topic from which a read-only copy of a store is built. */
 export function querySourceOf(store: Store, waiter: SchemaWaiter): StoreSource {
-  if (store.isCopy) return topicSourceOf(store, waiter)
-  return { ...sourceOf(store), rewrite: store.handler ? rewriterOf(store, waiter) : undefined }
+  return store.isCopy ? topicSourceOf(store, waiter) : sourceOf(store)
 }
 
 /** Describes a table's own topic as the changelog of its store. */

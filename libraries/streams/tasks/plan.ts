@@ -5,7 +5,7 @@
 import { UserError } from '../../../base/errors.ts'
 import type { Codec } from '../../client/topics/codec.ts'
 import { isExact } from '../../client/topics/own-key.ts'
-import { MAX_AHEAD_MS, QUIET_MS } from '../flow/source-options.ts'
+import { MAX_AHEAD_MS } from '../flow/source-options.ts'
 import {
   Dataflow,
   deadLetterOf,
@@ -125,7 +125,6 @@ export function plansOf(parts: readonly Part[], options: PlanOptions): Plan[] {
   const timeOf = timeMappingsOf(flow)
   const clocks = clocksOf(flow, new Dataflow(parts), timeOf)
   const peers = new Map(parts.map((part) => [part, peersOf(flow, part, clocks)]))
-  checkStrictIsDeclared(flow)
   checkOrdered(flow)
   const inputOf = inputPlanner(flow, stageOf, timeOf, [...peers.values()].flat())
   return parts.map((part) => {
@@ -287,24 +286,6 @@ function inputPlanner(
       quietMs,
       isStrict: sources.some(({ isStrict }) => isStrict === true),
     }
-  }
-}
-
-/** `quiet` alone does not keep repartitioned records in order for a lookup or a handler. */
-function checkStrictIsDeclared(flow: Dataflow): void {
-  const ordered = flow.nodes.filter(({ kind, store, reads = [] }) => {
-    return /^each$|lookup$/i.test(kind) && (store !== undefined || reads.length > 0)
-  })
-  const before = [...reachable(ordered, (node) => flow.dependencies(node))]
-  const sinks = before.filter(({ kind }) => kind === 'keyBy')
-  for (const { source } of reachable(sinks, (node) => flow.feeding(node))) {
-    if (source === undefined || (source.quietMs ?? QUIET_MS) <= QUIET_MS) continue
-    const { name } = source.topic
-    if (flow.sourcesOf(name).some((node) => node.source!.isStrict !== undefined)) continue
-    throw new UserError(
-      `${name} sets quiet, and its records pass a keyBy on their way to a lookup or a handler ` +
-        'with state; add strict: true to keep them in order, or strict: false not to wait',
-    )
   }
 }
 

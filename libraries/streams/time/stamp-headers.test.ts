@@ -18,17 +18,17 @@ function read(headers: Headers): readonly [ms: number, tie: string] {
 }
 
 describe('libraries/streams/time/stamp-headers', () => {
-  const [stamp, decimal] = withStamp(record, new Moment(7, 'tie', 0)).headers as Headers
+  const [stamp] = withStamp(record, new Moment(7, 'tie', 0)).headers as Headers
+  const decimal = { key: stamp!.key, value: Buffer.from('7') }
 
   it('reads a stamp with or without the time in decimal', () => {
-    assert.equal(String(decimal!.value), '7')
-    assert.deepEqual(read([stamp!, decimal!]), [7, 'tie'])
+    assert.deepEqual(read([stamp!, decimal]), [7, 'tie'])
     assert.deepEqual(read([stamp!]), [7, 'tie'])
   })
 
   it('takes the time in decimal, or else the timestamp, of a record without its own stamp', () => {
     assert.deepEqual(read([]), [3, ''])
-    assert.deepEqual(read([decimal!]), [7, ''])
-    assert.deepEqual(read([stamp!, { ...decimal!, value: Buffer.from('9') }]), [9, ''])
+    assert.deepEqual(read([decimal]), [7, ''])
+    assert.deepEqual(read([stamp!, { ...decimal, value: Buffer.from('9') }]), [9, ''])
   })
 })

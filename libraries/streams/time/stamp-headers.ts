@@ -1,8 +1,7 @@
 /**
  * The headers in which a record carries its stamp through a topic that its application reads again.
  *
- * In a repartition topic, the value of `odradek.order` is `# seenMs(8) ms(8) tie`. If `ms` is not
- * the record's timestamp, a second header has it in decimal, which this reader does not need.
+ * In a repartition topic, the value of `odradek.order` is `# seenMs(8) ms(8) tie`.
  * In any other topic, `odradek.loop` has `APP,TOPIC,LOOPS` in front of the same value.
  */
 
@@ -43,14 +42,8 @@ function decoded(bytes: Buffer, at: number, end: number, arrivedMs: WallMs): Mom
 
 /** Stamps a record for a repartition topic. */
 export function withStamp(record: ProducerRecord, moment: Moment): ProducerRecord {
-  const { timestampMs, headers: own = [] } = record
   const stamp = { key: ORDER, value: encoded('', moment) }
-  const headers = own.length === 0 ? [stamp] : [...own, stamp]
-  // The previous release of the library ignores a stamp with another time, unless this confirms it.
-  if (moment.ms !== timestampMs) {
-    headers.push({ key: ORDER, value: Buffer.from(String(moment.ms)) })
-  }
-  return { ...record, headers }
+  return { ...record, headers: [...(record.headers ?? []), stamp] }
 }
 
 /** Returns the stamp of a repartitioned record, which is in its last headers. */

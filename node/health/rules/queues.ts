@@ -113,7 +113,6 @@ function turnsLimited({
       (isStalled ? ' The limits of their keys let none of the earlier jobs start now.' : ''),
     action:
       'Find the longest backlogs with `odradek queue describe`, and add workers. If the ' +
-      'workers are idle, add partitions or relax the limits per key. ' +
-      'After an upgrade, `odradek cluster finalize` raises the limit on waiting jobs.',
+      'workers are idle, add partitions or relax the limits per key.',
   }
 }

@@ -37,7 +37,6 @@ class Model {
     this.#random = random
     this.#queue = new Queue([], 1 + random.below(9), {
       isKeyed: true,
-      storesPositions: random.below(3) > 0,
       deliveryLimit: 10_000,
       retryBackoffMs: BACKOFF_MS * random.below(2),
       retryBackoffMaxMs: BACKOFF_MS,
@@ -45,7 +44,7 @@ class Model {
       keyRateIntervalMs: [100, 1500][random.below(2)]!,
     })
     this.#queue.keepsLocks = random.below(2) === 0
-    const isRated = this.#queue.settings.storesPositions && random.below(2) === 0
+    const isRated = random.below(2) === 0
     if (isRated) this.#queue.configure({ keyRateLimit: 1 + random.below(12) })
     this.#isSmall = isRated && random.below(3) > 0
     if (this.#isSmall) this.#queue.limit({ keys: 3 + random.below(6), starts: 10_000 })
@@ -62,13 +61,13 @@ class Model {
       else if (kind < 85) this.#advanceWrite()
       else if (kind < 93) queue.pass(draw(60))
       else if (kind < 96) this.#failOver()
-      else if (kind < 97) queue.configure({ storesPositions: true })
       else if (kind < 99) this.#checkTurns()
       else if (this.#lastWrite !== undefined) queue.perform(WRITE, this.#lastWrite)
     }
     for (let round = 0; round < 5000 && this.#unfinished().length > 0; round++) {
       this.#end('accept', 1)
       this.#settle()
+      if (queue.settings.keyRateLimit > 0) queue.pass(queue.settings.keyRateIntervalMs)
       this.#take(50)
     }
     this.#settle()

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { FENCED_STATE_EPOCH } from '../../../../base/wire/errors.ts'
 import { WRITE } from '../operations.ts'
-import { KEYS_MAX, UNPOSITIONED_MAX } from './keyed-backlog.ts'
+import { KEYS_MAX } from './keyed-backlog.ts'
 import { ORDERED, Queue, range } from './testing/queue-fixture.ts'
 
 const KEYED = { isKeyed: true }
@@ -154,22 +154,6 @@ describe('coordinator/share/key-turns', () => {
     }
     const scanned = queues.map(({ partition }) => partition.inFlight.endOffset)
     assert.deepEqual(scanned, [50_000, 50_000, 25_000, 12_500, 6250, 3125, 2000, 2000])
-  })
-
-  it('stores only batches, and looks less far ahead, until positions are allowed', () => {
-    const queue = new Queue(`sa${'s'.repeat(60_000)}b`, 1000, {
-      ...ORDERED,
-      storesPositions: false,
-    })
-    assert.deepEqual(queue.take('slow', 1, true), [0])
-    assert.deepEqual(queue.drain(), [1])
-    assert.deepEqual(
-      [queue.stored.keyStates, queue.partition.inFlight.endOffset],
-      [[], UNPOSITIONED_MAX + 1],
-    )
-    queue.configure({ storesPositions: true })
-    assert.deepEqual(queue.drain(), [60_002])
-    assert.equal(queue.stored.keyStates.length, 1)
   })
 
   it('ignores a repeated write, and rejects one that arrives after its successor', () => {

@@ -26,8 +26,6 @@ export const KEYS_MAX = 50_000
 export const PAST_STARTS_MAX = 1_000_000
 /** Resting keys may exceed the limit on keys by this share, so that many are retired together. */
 const RESTING_SHARE = 0.1
-/** While positions cannot be stored, each unfinished record can add two stored batches. */
-export const UNPOSITIONED_MAX = 52_000
 /** Limits the time for which one scan blocks the event loop. */
 const RECORDS_PER_SCAN = 10_000
 /** The `dueMs` of a withheld record that is due, and not yet in line. */
@@ -212,9 +210,7 @@ export class KeyedBacklog {
       if (turns.keyCount >= allMax) return false
     }
     if (offset < this.#countedTo) return true
-    if (this.#waitingCount >= this.#limits.records) return false
-    if (this.#settings.storesPositions) return this.#waitingCount < WAITING_MAX
-    return this.#waitingCount + turns.openCount < UNPOSITIONED_MAX
+    return this.#waitingCount < Math.min(this.#limits.records, WAITING_MAX)
   }
 
   #catchUp(log: BatchSource, budget: { records: number }): boolean {

@@ -26,8 +26,6 @@ export interface DeliverySettings extends KeyLimits {
   readonly deliveryDelayMs: number
   /** Whether keys take turns. Otherwise records are delivered in offset order. */
   readonly isKeyed: boolean
-  /** Whether the cluster's feature level allows the state of key-positions.ts. */
-  readonly storesPositions: boolean
   readonly isPaused: boolean
   /** The most deliveries from all partitions of the topic in `rateIntervalMs`, or 0 for any. */
   readonly rateLimit: number

@@ -188,7 +188,7 @@ export class SharePartition {
     this.#hasChanges = false
     this.#hasNewLocks = false
     const previousId = this.#writeId
-    const isFirst = previousId === 0 && this.isKeyed && this.#settings.storesPositions
+    const isFirst = previousId === 0 && this.isKeyed
     if (isFirst) {
       flight.storeAll()
       this.#keyed!.turns.storeAll()

@@ -28,7 +28,6 @@ const DEFAULTS: DeliverySettings = {
   retryBackoffMaxMs: 300_000,
   deliveryDelayMs: 0,
   isKeyed: false,
-  storesPositions: true,
   keyConcurrency: 0,
   keyRateLimit: 0,
   keyRateIntervalMs: 1000,
