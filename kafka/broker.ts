@@ -66,6 +66,8 @@ export interface PartitionPort {
 export interface PartitionWrites {
   /** True if an append with acks=all would fail with NOT_LEADER_OR_FOLLOWER. */
   readonly isReplaced?: boolean
+  /** The monotonic time at which this replica became the leader, if it is the leader. */
+  readonly leadingSinceMs?: number | undefined
   readonly rules?: SummaryRules
   /**
    * Appends the single batch in source[start, end) as the leader, and writes the result or Kafka

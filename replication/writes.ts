@@ -113,6 +113,10 @@ export class ReplicaWrites {
     return this.#replica.leader?.isFollowed === false
   }
 
+  get leadingSinceMs(): number | undefined {
+    return this.#replica.leader?.sinceMs
+  }
+
   get rules(): SummaryRules {
     return this.#replica.log.config
   }

@@ -45,6 +45,7 @@ export class KafkaConnection
 {
   queued = false
   readBytesMax = LARGE_BYTES
+  producerId = -1
   readonly client: ConnectedClient
   readonly #socket: Connection
   readonly #deps: ServerDeps
@@ -368,6 +369,8 @@ export class KafkaConnection
   }
 
   onClose(error: Error | undefined): void {
+    // A connection that was idle had no batch in flight.
+    if (this.#closeReason !== 'idle') this.#deps.produce.onInterrupted(this.producerId)
     if (this.#isResponding) this.#closeReason = error === undefined ? 'client' : 'broken'
     if (this.#state.phase === 'open') {
       this.#state.phase = 'hungUp'

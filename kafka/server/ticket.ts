@@ -27,6 +27,8 @@ export interface TicketOwner extends Pick<ManagedConnection, 'throttle' | 'close
   }
   /** True while the socket is congested. `ticket.onWritable` is called when it drains. */
   readonly isCongested: boolean
+  /** The producer ID of the last batch on the connection, or -1. */
+  producerId: number
   /** Reserves the ticket's place in the order of the responses. */
   accept(ticket: Ticket): void
   /** Called when a response of `ticket.plannedBytes` is being read and already uses memory. */

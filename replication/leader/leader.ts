@@ -74,6 +74,8 @@ export interface LeaderTerm {
 export class Leader {
   readonly epoch: number
   readonly startOffset: number
+  /** The monotonic time at which the epoch began on this node. */
+  readonly sinceMs: number
   readonly isr: Isr
   /** The ISR was below the minimum at the end of the last turn. */
   isUnderMin = false
@@ -97,6 +99,7 @@ export class Leader {
     assert(term.epoch >= 0 && term.startOffset >= 0, 'the epoch and start offset are valid')
     this.epoch = term.epoch
     this.startOffset = term.startOffset
+    this.sinceMs = deps.clock.monotonicMs()
     this.isr = new Isr(term.isr, term.partitionEpoch)
     this.#nodeId = term.nodeId
     this.#led = led

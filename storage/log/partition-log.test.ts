@@ -189,24 +189,6 @@ describe('storage/log/partition-log', () => {
     assertCovered(promised > 100, `${promised} reads of a known size`)
   })
 
-  it('makes each producer retry a batch that may have overtaken its first', async () => {
-    const bench = new Bench(1)
-    await bench.open()
-    const nowMs = bench.clock.nowMs()
-    const record = { timestampMs: nowMs, key: null, value: Buffer.from('v') }
-    const context = { leaderEpoch: bench.epoch, nowMs, origin: 'client', allowsZstd: true } as const
-    const send = (producerId: number, ...sequences: number[]) =>
-      sequences.map((baseSequence) => {
-        const batch = encodeBatch([record], { producerId, producerEpoch: 0, baseSequence })
-        bench.log.append(batch, 0, batch.length, context, bench.outcome)
-        return bench.outcome.error
-      })
-    assert.deepEqual(send(7, 9, 10, 9, 10), [6, 6, 0, 0], 'it is older than the log')
-    assert.deepEqual(send(8, 1, 2, 0, 1, 2), [6, 6, 0, 0, 0])
-    await bench.scheduler.runFor(61_000)
-    assert.deepEqual(send(9, 6, 7, 5, 6, 7, 5, 6, 7), [6, 6, 6, 6, 6, 0, 0, 0], 'it has expired')
-  })
-
   it('returns the original offsets for a duplicate batch, also after a crash', async () => {
     const bench = new Bench(1)
     await bench.open()
@@ -222,7 +204,6 @@ describe('storage/log/partition-log', () => {
       bench.log.append(batch, 0, batch.length, context, bench.outcome)
       return [bench.outcome.error, bench.outcome.firstOffset, bench.outcome.isDuplicate]
     }
-    assert.equal(send(1)[0], 6, 'the second batch cannot overtake the first')
     assert.deepEqual(send(0), [0, 0, false])
     assert.deepEqual(send(1), [0, 1, false])
     assert.deepEqual(send(0), [0, 0, true])

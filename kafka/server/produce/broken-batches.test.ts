@@ -150,9 +150,6 @@ describe('kafka/server: broken batches', () => {
       if (!isCompacted) assert.equal(produce(batchOf(2)).errorCode, 0)
 
       const batch = Buffer.from(hex, 'hex')
-      // This producer is unknown and does not begin with sequence 0, so it has to retry.
-      if (name === 'producer-id-without-epoch')
-        assert.equal(produce(Buffer.from(batch)).errorCode, 6)
       const { errorCode, baseOffset, recordErrors = [] } = produce(Buffer.from(batch))
       const isStricter = verdict.error === 'NONE' && ownError(batch) !== 0
       assert.equal(errorCode, isStricter ? ownError(batch) : ERRORS[verdict.error])

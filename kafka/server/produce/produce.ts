@@ -16,6 +16,7 @@ import {
   baseSequenceAt,
   producerEpochAt,
   producerIdAt,
+  RECORDS_AT,
   writeInt16,
   writeInt64,
 } from '../../../base/wire/batch/batch-layout.ts'
@@ -29,6 +30,8 @@ import {
   INVALID_RECORD,
   INVALID_REQUIRED_ACKS,
   INVALID_TOPIC_EXCEPTION,
+  isRetriableCode,
+  KAFKA_STORAGE_ERROR,
   NOT_LEADER_OR_FOLLOWER,
   TOPIC_AUTHORIZATION_FAILED,
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
@@ -36,7 +39,9 @@ import {
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../../base/wire/errors.ts'
 import { REQUEST_ELEMENTS_MAX, type Reader, WireError } from '../../../base/wire/reader.ts'
+import { TOPIC_LENGTH_MAX } from '../../../base/wire/topic-names.ts'
 import { AppendOutcome } from '../../../storage/log/partition-log.ts'
+import { rejectAppend } from '../../../storage/log/write/append-outcome.ts'
 import type { AckWaiter, DataPort, PartitionPort, ProduceOptions, TopicPort } from '../../broker.ts'
 import type { ClientPermissions } from '../../client-permissions.ts'
 import type { TransactionsPort } from '../../control.ts'
@@ -45,6 +50,7 @@ import { LeaderHints } from '../leader-hints.ts'
 import type { ServerProbe } from '../probe.ts'
 import { ResponseTooLarge, type ResponseWriter } from '../response-writer.ts'
 import { Ticket, type TicketOwner } from '../ticket.ts'
+import { type FirstBatch, FirstBatches } from './first-batches.ts'
 import { TransactionalAppends } from './transactional-appends.ts'
 
 const FLEXIBLE_SINCE = 9
@@ -75,10 +81,12 @@ export interface HotRequest {
 
 class ProduceTicket extends Ticket implements AckWaiter {
   pending = 0
+  readonly #handler: ProduceHandler
   readonly #free: ProduceTicket[]
 
-  constructor(free: ProduceTicket[]) {
+  constructor(handler: ProduceHandler, free: ProduceTicket[]) {
     super()
+    this.#handler = handler
     this.#free = free
   }
 
@@ -87,6 +95,8 @@ class ProduceTicket extends Ticket implements AckWaiter {
     if (error !== 0) {
       if (this.chunk !== undefined) writeInt16(this.chunk.buffer, this.start + slot, error)
       this.noteError(error)
+      // A full disk removes appended batches from the log.
+      if (error === KAFKA_STORAGE_ERROR) this.#handler.onInterrupted(this.owner?.producerId ?? -1)
     }
     if (--this.pending === 0) this.done()
   }
@@ -118,6 +128,7 @@ export class ProduceHandler {
   readonly #probe: ServerProbe
   readonly #hints: LeaderHints
   readonly #transactional: TransactionalAppends
+  readonly #firstBatches = new FirstBatches()
   readonly #names = new TextTable()
   readonly #ids = new IdTable()
   readonly #free: ProduceTicket[] = []
@@ -164,7 +175,7 @@ export class ProduceHandler {
     this.#check(reader)
     reader.allowElements(REQUEST_ELEMENTS_MAX)
 
-    const ticket = this.#free.pop() ?? new ProduceTicket(this.#free)
+    const ticket = this.#free.pop() ?? new ProduceTicket(this, this.#free)
     ticket.open(owner, 0, request.apiVersion, request.correlationId)
     ticket.receivedMs = request.receivedMs
     ticket.requestBytes = request.requestBytes
@@ -195,6 +206,11 @@ export class ProduceHandler {
     if (!needsAnswer && error !== 0)
       owner.reject('produce_error', 'a Produce request with acks=0 failed')
     return Math.max(0, this.#workBytes - BATCH_WORK_BYTES)
+  }
+
+  /** Notes that a batch of this producer may have been lost. Does nothing for -1. */
+  onInterrupted(producerId: number): void {
+    if (producerId >= 0) this.#firstBatches.onInterrupted(producerId, this.#clock.monotonicMs())
   }
 
   /**
@@ -379,8 +395,14 @@ export class ProduceHandler {
     end: number,
   ): void {
     this.#workBytes += BATCH_WORK_BYTES
+    const producerId = producerOf(source, start, end)
+    this.#ticket!.owner!.producerId = producerId
     const refusal = this.#errorOf(topic, index)
     if (refusal !== 0) {
+      const name = this.#topicName
+      if (producerId >= 0 && name !== undefined && name.length <= TOPIC_LENGTH_MAX) {
+        this.#onRejected(firstBatchAt(name, index, source, start), refusal)
+      }
       this.#writeError(topic, index, refusal, null)
       return
     }
@@ -404,10 +426,38 @@ export class ProduceHandler {
       return
     }
     const outcome = this.#outcome
-    partition.writes.append(source, start, end, this.#options, outcome)
+    this.#append(partition, source, start, end, this.#options, this.#version)
     this.#workBytes += outcome.workBytes
     if (outcome.error !== 0) this.#writeError(topic, index, outcome.error, outcome)
     else this.#writeAppended(partition, index)
+  }
+
+  /** Appends a batch unless it may have overtaken an earlier one, and fills in `#outcome`. */
+  #append(
+    { topic, index, writes }: PartitionPort,
+    source: Buffer,
+    start: number,
+    end: number,
+    options: ProduceOptions,
+    apiVersion: number,
+  ): void {
+    const outcome = this.#outcome
+    const producerId = producerOf(source, start, end)
+    if (producerId < 0 || writes.knowsSequence(producerId)) {
+      writes.append(source, start, end, options, outcome)
+      return
+    }
+    const batch = firstBatchAt(topic, index, source, start)
+    const nowMs = this.#clock.monotonicMs()
+    const leadingMs = nowMs - (writes.leadingSinceMs ?? Number.NEGATIVE_INFINITY)
+    if (this.#firstBatches.mustRetry(batch, apiVersion, leadingMs, nowMs)) {
+      rejectAppend(outcome, NOT_LEADER_OR_FOLLOWER)
+    } else writes.append(source, start, end, options, outcome)
+    this.#onRejected(batch, outcome.error)
+  }
+
+  #onRejected(batch: FirstBatch, error: number): void {
+    if (isRetriableCode(error)) this.#firstBatches.onRejected(batch, this.#clock.monotonicMs())
   }
 
   /** Returns true if the partition is already known to be in the producer's transaction. */
@@ -452,7 +502,7 @@ export class ProduceHandler {
         }
         const outcome = this.#outcome
         options.nowMs = this.#clock.nowMs()
-        partition.writes.append(records, 0, records.length, options, outcome)
+        this.#append(partition, records, 0, records.length, options, ticket.apiVersion)
         if (outcome.error !== 0) {
           ticket.noteError(outcome.error, partition.topic)
           ticket.onAck(slot, outcome.error)
@@ -552,6 +602,20 @@ export class ProduceHandler {
       this.#hints.add(topic, index)
     writer.int8(isHinted ? 1 : 0)
     if (isHinted) this.#hints.writeLeader(writer, 0)
+  }
+}
+
+/** Returns the producer ID of a batch that has not been validated yet, or -1. */
+function producerOf(source: Buffer, start: number, end: number): number {
+  return start >= 0 && end - start >= RECORDS_AT ? producerIdAt(source, start) : -1
+}
+
+function firstBatchAt(topic: string, index: number, source: Buffer, start: number): FirstBatch {
+  return {
+    log: `${topic}-${index}`,
+    producerId: producerIdAt(source, start),
+    producerEpoch: producerEpochAt(source, start),
+    baseSequence: baseSequenceAt(source, start),
   }
 }
 

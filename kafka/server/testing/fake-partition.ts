@@ -48,6 +48,7 @@ export class FakePartition implements PartitionPort {
   readonly index: number
   leaderId = 1
   leaderEpoch = 5
+  leadingSinceMs: number | undefined
   logStartOffset = 0
   logEndOffset = 0
   highWatermark = 0

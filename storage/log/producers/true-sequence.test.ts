@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
-import { NONE, NOT_LEADER_OR_FOLLOWER } from '../../../base/wire/errors.ts'
+import { NONE } from '../../../base/wire/errors.ts'
 import { Cleaner } from '../compaction/cleaner.ts'
 import { ReadPlan } from '../read/reader.ts'
 import { DIRECTORY, LogFixture } from '../write/testing/log-fixture.ts'
@@ -75,11 +75,7 @@ class History {
   async write(sender: Sender): Promise<void> {
     const leader = this.#leader
     await leader.world.runFor(1000)
-    const batch = this.#batchOf(sender)
-    if (sender.baseSequence > 0 && !leader.log.producers.knowsSequence(sender.producerId)) {
-      assert.equal(leader.append(batch).error, NOT_LEADER_OR_FOLLOWER)
-    }
-    await leader.commit(batch)
+    await leader.commit(this.#batchOf(sender))
     sender.baseSequence++
     sender.isKept = true
     const bumpsEpoch = this.#random.chance(0.25)

@@ -8,7 +8,6 @@ import assert from 'node:assert/strict'
 import { CONTROL_ABORT, CONTROL_COMMIT } from '../../../base/wire/batch/batch-layout.ts'
 import type { Codec } from '../../../base/wire/batch/compression.ts'
 import { encodeBatch, type NewRecord } from '../../../base/wire/batch/records.ts'
-import { NOT_LEADER_OR_FOLLOWER } from '../../../base/wire/errors.ts'
 import type { ModelBatch, ModelRecord } from './model.ts'
 import { isRefusal, type ModelBench } from './model-bench.ts'
 import type { ModelComparisons } from './model-comparisons.ts'
@@ -173,13 +172,7 @@ export class ModelAppends {
       baseSequence: sender.sequence,
       isTransactional,
     }
-    const isLateStart =
-      sender.sequence > 0 && this.#bench.model.cached(sender.producerId).length === 0
-    let sent = this.#send(records, header)
-    // The log turns such a batch away once, in case it has overtaken an earlier one.
-    if (sent === undefined && isLateStart && this.#bench.outcome.error === NOT_LEADER_OR_FOLLOWER) {
-      sent = this.#send(records, header)
-    }
+    const sent = this.#send(records, header)
     if (sent === undefined) {
       assert.equal(
         this.#bench.outcome.error,

@@ -28,12 +28,11 @@ import {
 } from '../../../base/wire/batch/batch-layout.ts'
 import { type AppendRules, checkBatch } from '../../../base/wire/batch/batch-validation.ts'
 import { placeholderBatch } from '../../../base/wire/batch/empty-batch.ts'
-import { NONE, NOT_LEADER_OR_FOLLOWER } from '../../../base/wire/errors.ts'
+import { NONE } from '../../../base/wire/errors.ts'
 import type { LogConfig } from '../config.ts'
 import { WRITE_BYTES_MAX } from '../files/shared-resources.ts'
-import { FirstBatches } from '../producers/first-batches.ts'
 import { encodeSnapshot } from '../producers/producer-snapshot.ts'
-import { type ProducerBatch, replayBatch } from '../producers/producer-state.ts'
+import { replayBatch } from '../producers/producer-state.ts'
 import { type Marker, readMarker } from '../producers/transaction-index.ts'
 import { rollAfterMs } from '../retention.ts'
 import { OFFSET_INDEX } from '../segment/offset-index.ts'
@@ -82,8 +81,6 @@ type Rules = AppendRules & { isClient: boolean; allowsZstd: boolean }
 
 /** The logs of a topic share their configuration, and therefore their rules. */
 const sharedRules = new WeakMap<LogConfig, Rules>()
-
-const firstBatches = new WeakMap<LogState['shared'], FirstBatches>()
 
 function rulesOf(config: LogConfig): Rules {
   const rules = sharedRules.get(config) ?? {
@@ -200,17 +197,8 @@ export class Appender {
       if (config.timestampType === 'LogAppendTime') outcome.logAppendTimeMs = duplicate.timestampMs
       return false
     }
-    const mustWait = isClient && this.#mayHaveOvertaken(batch)
-    outcome.error = mustWait ? NOT_LEADER_OR_FOLLOWER : producers.check(batch, isClient)
+    outcome.error = producers.check(batch, isClient)
     return outcome.error === NONE
-  }
-
-  #mayHaveOvertaken(batch: ProducerBatch): boolean {
-    const { producers, deps, shared, directory } = this.#state
-    if (producers.knowsSequence(batch.producerId)) return false
-    const guard = firstBatches.get(shared) ?? new FirstBatches()
-    firstBatches.set(shared, guard)
-    return guard.mustRetry(directory, batch, deps.clock.monotonicMs())
   }
 
   #isMarkerAllowed(marker: Marker, outcome: AppendOutcome): boolean {
