@@ -1,14 +1,10 @@
 // The settings of `npx mocha FILE.test.ts`. Do not add `node-option`, which makes mocha ignore
 // `--inspect`.
-const { build } = require('./tools/test/mocha-typescript.cjs')
-
 const isWatching = process.argv.includes('--watch') || process.argv.includes('-w')
-if (!build() && !isWatching) process.exit(1)
-
 const tool = (name) => `${__dirname}/tools/test/${name}`
 
 module.exports = {
-  require: ['mocha-typescript.cjs', 'leak-check.ts', 'property-seed.ts'].map(tool),
+  require: ['leak-check.ts', 'property-seed.ts'].map(tool),
   extension: ['test.ts'],
   timeout: 300000,
   // The leak check reports what a test has left open, which would otherwise keep Mocha running.
@@ -17,7 +13,6 @@ module.exports = {
   ...(isWatching && {
     parallel: true,
     jobs: 2,
-    reporter: tool('mocha-watch.cjs'),
     'watch-files': ['**/*.ts'],
     'watch-ignore': ['dist', 'node_modules', '.git'],
   }),

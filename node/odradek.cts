@@ -6,9 +6,8 @@
  * may already be fixed when `cli/main.ts` runs.
  *
  * The program is a single bundle, and the everyday commands are in a smaller one too
- * (`tools/release/program.ts`). Loading the modules individually takes three times as long, and is
- * done only in the repository, if they are newer than the bundle. The npm package does not contain
- * them, nor the V8 code cache that the build writes, so each command keeps one for its user.
+ * (`tools/release/program.ts`). The npm package does not contain the V8 code cache that the build
+ * writes, so each command keeps one for its user.
  */
 const fs = require('node:fs') as typeof import('node:fs')
 const { createRequire, Module } = require('node:module') as typeof import('node:module')
@@ -16,7 +15,6 @@ const { dirname, isAbsolute, join } = require('node:path') as typeof import('nod
 const { Script } = require('node:vm') as typeof import('node:vm')
 const { crc32 } = require('node:zlib') as typeof import('node:zlib')
 
-const PROGRAM = join(__dirname, 'program.cjs')
 const COMPILED = join(__dirname, 'program.v8')
 /** Lists the commands that are in `commands.cjs`. */
 const COMMAND_NAMES = join(__dirname, 'commands.txt')
@@ -24,8 +22,6 @@ const COMMAND_NAMES = join(__dirname, 'commands.txt')
 const CACHED = /^(?!start$)-{0,2}[a-zA-Z]+$/
 const WRITABLE_BY_OTHERS = 0o022
 const STICKY = 0o1000
-/** The compiler writes one file here for each part of the source. */
-const BUILDS = join(__dirname, '../.tsbuildinfo')
 /** Length of the digest at the end of the bundle. */
 const SUM_LENGTH = 64
 const CRC_BYTES = 4
@@ -37,23 +33,11 @@ if (isNodeTooOld()) {
   const needed = `Node.js ${NODE_NEEDED.join('.')} or newer`
   process.stderr.write(`odradek: ${needed} is required, but this is ${process.versions.node}\n`)
   process.exitCode = 1
-} else if (isNewest()) run()
-else import('../cli/main.js')
+} else run()
 
 function isNodeTooOld(): boolean {
   const [major, minor] = process.versions.node.split('.').map(Number)
   return (major! - NODE_NEEDED[0] || minor! - NODE_NEEDED[1]) < 0
-}
-
-/** False if the bundle is missing, or the compiler has run since it was built. */
-function isNewest(): boolean {
-  const writtenMs = writtenAtMs(PROGRAM)
-  const builds = writtenAtMs(BUILDS) > 0 ? fs.readdirSync(BUILDS) : []
-  return writtenMs > 0 && builds.every((name) => writtenAtMs(join(BUILDS, name)) <= writtenMs)
-}
-
-function writtenAtMs(path: string): number {
-  return fs.statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0
 }
 
 function run(): void {

@@ -4,7 +4,7 @@ import { VERSION } from './version.ts'
 
 describe('node/version', () => {
   it('is the one of package.json', () => {
-    const url = new URL('../../package.json', import.meta.url)
+    const url = new URL('../package.json', import.meta.url)
     assert.equal(VERSION, JSON.parse(readFileSync(url, 'utf8')).version)
   })
 })

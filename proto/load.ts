@@ -6,8 +6,8 @@ import { createRequire } from 'node:module'
 import { fileURLToPath } from 'node:url'
 import type * as protoLoader from '@grpc/proto-loader'
 
-/** The path works from both `dist/proto/load.js` and the bundle `dist/node/program.cjs`. */
-const FOLDER = new URL('../../proto/', import.meta.url)
+/** This folder, as seen from the source or from the bundle `dist/node/program.cjs`. */
+const FOLDER = new URL(import.meta.url.endsWith('.ts') ? './' : '../../proto/', import.meta.url)
 
 const PROTO_FILES: readonly string[] = [
   'hello.proto',

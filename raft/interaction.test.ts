@@ -4,11 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { join } from 'node:path'
 import { parseStory, Story, writeStory } from './testing/story.ts'
 
-const TESTDATA = join(dirname(fileURLToPath(import.meta.url)), '../../raft/testdata')
+const TESTDATA = join(import.meta.dirname, 'testdata')
 const isRewriting = process.env['RAFT_REWRITE'] === '1'
 
 describe('raft: scenarios from testdata', () => {

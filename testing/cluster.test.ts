@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { type Admin, Kafka, logLevel, Partitioners } from 'kafkajs'
 import { realClock as clock } from '../base/real/clock.ts'
 import { realNetwork as network } from '../base/real/network.ts'
@@ -105,7 +106,7 @@ describe('testing', () => {
 
 describe('testing in a directory', () => {
   it('keeps its records over a kill, and over a new cluster', async () => {
-    const directory = mkdtempSync(fileURLToPath(new URL('data-', import.meta.url)))
+    const directory = mkdtempSync(join(tmpdir(), 'odradek-data-'))
     const sendTo = async (cluster: TestCluster, value: string) => {
       const producer = kafkaOf(cluster.nodes).producer({
         createPartitioner: Partitioners.DefaultPartitioner,
@@ -138,7 +139,7 @@ describe('testing in a directory', () => {
 
 describe('testing with a store', () => {
   it('restores a tiered topic, and keeps its backups in the directory', async () => {
-    const directory = mkdtempSync(fileURLToPath(new URL('data-', import.meta.url)))
+    const directory = mkdtempSync(join(tmpdir(), 'odradek-data-'))
     const history = topic('history', { value: string })
     const configs = { 'remote.storage.enable': 'true', 'local.retention.ms': '1' }
     try {

@@ -1,8 +1,8 @@
 /** The options with which a test cluster stands in for a Kafka container. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
 import { Kafka, type KafkaConfig, logLevel, Partitioners } from 'kafkajs'
+import { built } from '../base/testing/build.ts'
 import { freePort } from '../base/testing/free-ports.ts'
 import { AUTHORIZER } from '../kafka/config/security.ts'
 import { startCluster, type TestCluster, type TestClusterOptions } from './cluster.ts'
@@ -111,7 +111,7 @@ describe('testing/options', () => {
         await cluster.stop()
         console.log('stopped')
       })`
-    const cwd = fileURLToPath(new URL('../node', import.meta.url))
+    const cwd = built('node')
     const { stdout, stderr } = spawnSync(process.execPath, ['-e', script], { cwd, timeout: 60_000 })
     assert.equal(String(stdout), 'stopped\n', String(stderr))
   })

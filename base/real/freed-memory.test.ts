@@ -6,8 +6,8 @@ import { skip } from '../testing/skip.ts'
 const PAGES = 65_536
 /** Runs in a separate process, because other tests have changed this one's malloc thresholds. */
 const PROGRAM = `
-  import { keepFreedMemory } from '${new URL('freed-memory.js', import.meta.url).href}'
-  import { trackAllocation } from '${new URL('young.js', import.meta.url).href}'
+  import { keepFreedMemory } from '${new URL('freed-memory.ts', import.meta.url).href}'
+  import { trackAllocation } from '${new URL('young.ts', import.meta.url).href}'
   const SIZE_BYTES = 64 * 4096
   const use = (pages) => {
     for (let used = 0; used < pages; used += 64) {

@@ -5,7 +5,7 @@ import { promisify } from 'node:util'
 /** The limit is 100 MB. The program's own collections stand in for those that V8 would start. */
 const PROGRAM = `
   import { setTimeout } from 'node:timers/promises'
-  import { watchHeap } from '${new URL('./heap-watch.js', import.meta.url)}'
+  import { watchHeap } from '${new URL('./heap-watch.ts', import.meta.url)}'
   const isFull = watchHeap(100e6)
   const fill = () => Array.from({ length: 90 }, () => new Array(125_000).fill(0.5))
   async function report() {

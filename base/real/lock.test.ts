@@ -159,7 +159,7 @@ describe('base/real/lock', () => {
       let imports = 0
 
       beforeEach(async () => {
-        fresh = await import(`./lock.js?${platform}${imports++}`)
+        fresh = await import(`./lock.ts?${platform}${imports++}`)
         launches = 0
         const spawnSync = () => {
           launches++

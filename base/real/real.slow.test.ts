@@ -265,7 +265,7 @@ describe('base/real', () => {
   describe('stores', () => {
     it('are unavailable, without a crash, if LevelDB lacks a native module', () => {
       const program = `
-        const { realKvStores } = await import(${JSON.stringify(new URL('kv.js', import.meta.url))})
+        const { realKvStores } = await import(${JSON.stringify(new URL('kv.ts', import.meta.url))})
         const error = await realKvStores.open(${JSON.stringify(directory)}).catch((one) => one)
         console.log(error.name, realKvStores.missing())`
       const args = ['--input-type=module', '-e', program]
@@ -351,7 +351,7 @@ const CONTENDERS = 4
 
 /** Races child processes for the lock. Each stays alive until all have tried. */
 async function lockInChildren(path: string): Promise<string[]> {
-  const disk = new URL('./disk.js', import.meta.url).href
+  const disk = new URL('./disk.ts', import.meta.url).href
   const script = `
     import { RealDisk } from ${JSON.stringify(disk)}
     const lock = new RealDisk().lock(${JSON.stringify(path)})

@@ -4,7 +4,7 @@ import { promisify } from 'node:util'
 
 /** Streams 1 GB through buffers, of which 8 MB are in use at a time, as replication does. */
 const PROGRAM = `
-  import { trackAllocation } from '${new URL('young.js', import.meta.url).href}'
+  import { trackAllocation } from '${new URL('young.ts', import.meta.url).href}'
   const inFlight = []
   for (let megabytes = 0; megabytes < 1024; megabytes++) {
     inFlight[megabytes % 8] = Buffer.allocUnsafeSlow(2 ** 20)

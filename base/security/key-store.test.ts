@@ -5,7 +5,7 @@ import { KeyStoreError, readKeyStore } from './key-store.ts'
 
 /** Stores created by Java 17's keytool and by OpenSSL 3, all with the password `changeit`. */
 const STORES = JSON.parse(
-  readFileSync(new URL('../../../base/security/testdata/key-stores.json', import.meta.url), 'utf8'),
+  readFileSync(new URL('testdata/key-stores.json', import.meta.url), 'utf8'),
 ) as Record<string, string>
 const storeOf = (name: string) => Buffer.from(STORES[name]!, 'base64')
 const GOOD = { store: 'changeit', key: undefined }

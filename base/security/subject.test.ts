@@ -8,7 +8,7 @@ import { subjectOf } from './subject.ts'
  * OpenSSL certificates, each with the result of Java 17's `getSubjectX500Principal().getName()`.
  */
 const SUBJECTS = JSON.parse(
-  readFileSync(new URL('../../../base/security/testdata/subjects.json', import.meta.url), 'utf8'),
+  readFileSync(new URL('testdata/subjects.json', import.meta.url), 'utf8'),
 ) as { subject: string; certificate: string }[]
 
 describe('base/security/subject', () => {

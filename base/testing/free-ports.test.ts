@@ -11,7 +11,7 @@ describe('base/testing/free-ports', () => {
     await once(server.listen(port, '127.0.0.1'), 'listening')
     await once(server.close(), 'close')
     assert.equal(await tryReservePort(port), false)
-    const script = `import(${JSON.stringify(new URL('./free-ports.js', import.meta.url))})
+    const script = `import(${JSON.stringify(new URL('./free-ports.ts', import.meta.url))})
       .then(async (ports) => process.stdout.write(String(await ports.tryReservePort(${port}))))`
     assert.equal(execFileSync(process.execPath, ['-e', script], { encoding: 'utf8' }), 'false')
   })

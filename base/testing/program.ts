@@ -1,4 +1,4 @@
-import { fileURLToPath } from 'node:url'
+import { built } from './build.ts'
 
 /** The path of the built `odradek` command, for tests that run it as a process. */
-export const PROGRAM: string = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
+export const PROGRAM: string = built('node/odradek.cjs')

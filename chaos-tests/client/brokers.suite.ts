@@ -23,7 +23,7 @@ import { adminTests, sendTests, transactionTests } from './testing/producing.ts'
 import { CLIENT_TEST_SETTINGS } from './testing/settings.ts'
 
 const SMALL_JVM = ['-Xms128m', '-Xmx256m', '-XX:TieredStopAtLevel=1']
-const STUCK_CONSUMER = fileURLToPath(new URL('./stuck-consumer.js', import.meta.url))
+const STUCK_CONSUMER = fileURLToPath(new URL('./stuck-consumer.ts', import.meta.url))
 const ASSIGNORS = 'org.apache.kafka.clients.consumer'
 /** Our protocol, the Java consumer's setting, and the assignor that the group must end up with. */
 const JAVA_GROUPS = [

@@ -7,6 +7,8 @@ import { execFileSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { rmSync } from 'node:fs'
+import { pathToFileURL } from 'node:url'
+import { built } from '../../base/testing/build.ts'
 import { freePorts } from '../../base/testing/free-ports.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { connect, string, topic } from '../../libraries/client/client.ts'
@@ -36,7 +38,7 @@ const FAULTS = {
 }
 /** Joins a group for a second. */
 const VISITOR = `
-  import { connect, string, topic } from '${new URL('../../libraries/client.js', import.meta.url)}'
+  import { connect, string, topic } from '${pathToFileURL(built('libraries/client.js'))}'
   const [brokers, group] = process.argv.slice(1)
   const client = await connect({ brokers })
   await client.consume(topic(group, { value: string }), { group }, () => {})

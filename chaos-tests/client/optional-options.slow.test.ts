@@ -9,7 +9,7 @@ import { app, tumbling } from '../../libraries/streams/app.ts'
 import { driver } from '../../libraries/streams/testing/driver.ts'
 import { startCluster, type TestCluster } from '../../testing/start-cluster.ts'
 
-const PAGES = new URL('../../../docs/reference/types/', import.meta.url)
+const PAGES = new URL('../../docs/reference/types/', import.meta.url)
 const TYPES = readdirSync(PAGES)
   .map((name) => readFileSync(new URL(name, PAGES), 'utf8'))
   .join('')

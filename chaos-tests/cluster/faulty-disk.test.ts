@@ -66,14 +66,14 @@ describe('chaos-tests/cluster/faulty-disk', () => {
     fs.writeFileSync(rules, 'write tear after=1')
     const path = join(directory, 'f')
     const program = `
-      const { RealDisk } = await import('${urlOf('../../base/real/disk.js')}')
+      const { RealDisk } = await import('${urlOf('../../base/real/disk.ts')}')
       const file = new RealDisk().open(${JSON.stringify(path)}, 'new')
       file.write(Buffer.from('ab'), 0, 2, 0)
       file.write(Buffer.from('cdef'), 0, 4, 2)
       file.write(Buffer.from('gh'), 0, 2, 6)`
     const child = spawnSync(
       process.execPath,
-      ['--import', urlOf('./storage-faults.js'), '--input-type=module', '-e', program],
+      ['--import', urlOf('./storage-faults.ts'), '--input-type=module', '-e', program],
       { env: { ...process.env, STORAGE_FAULTS: rules } },
     )
     // On Windows, a killed process has an exit code instead of a signal.

@@ -285,7 +285,7 @@ async function play(flags: Flags): Promise<Played> {
     isDamaged: flags.faults.some(({ name }) => name === 'flip' || name.endsWith('-error')),
     properties: RETENTION,
     environmentOf: environmentFor(flags.faults),
-    runtimeArguments: ['--import', new URL('storage-faults.js', import.meta.url).href],
+    runtimeArguments: ['--import', new URL('storage-faults.ts', import.meta.url).href],
   })
   const names = flags.faults.map(({ name }) => name).join(', ')
   print(`seed ${flags.seed}, ${flags.nodes} nodes, up to ${flags.minutes} min, faults: ${names}`)

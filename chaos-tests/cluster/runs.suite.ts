@@ -9,7 +9,7 @@ import { TIER_0_NAMES } from './faults.ts'
 import { Deck } from './presets.ts'
 import { LASTING_FAULTS } from './progress.ts'
 
-const RUN = fileURLToPath(new URL('run.js', import.meta.url))
+const RUN = fileURLToPath(new URL('run.ts', import.meta.url))
 const SEEDS = seeds(4, 1)
 const FAULTS_OF_A_RUN = 7
 const MINUTES = '0.5'

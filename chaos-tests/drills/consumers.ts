@@ -19,6 +19,6 @@ export async function consumerCommands(): Promise<
   return {
     java: ['java', ...flags, join(ROOT, DRIVERS, 'Consumers.java')],
     librdkafka: [await preparePython(), join(ROOT, DRIVERS, 'consumers.py')],
-    kafkajs: [process.execPath, join(ROOT, 'dist', DRIVERS, 'kafkajs.js')],
+    kafkajs: [process.execPath, join(ROOT, DRIVERS, 'kafkajs.ts')],
   }
 }

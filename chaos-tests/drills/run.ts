@@ -2,7 +2,7 @@
  * Stages incidents on real nodes. Each drill requires the right alert and no unrelated critical
  * one, follows the runbook, and waits for the alert to clear.
  *
- * Usage: run.js [STAGE...] [--only PATTERN]. Each stage runs in temporary namespaces.
+ * Usage: run.ts [STAGE...] [--only PATTERN]. Each stage runs in temporary namespaces.
  */
 
 import { spawnSync } from 'node:child_process'

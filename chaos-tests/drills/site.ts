@@ -13,7 +13,7 @@ import { PROGRAM } from '../../base/testing/program.ts'
 import { until } from '../../base/testing/until.ts'
 import { type Output, run } from '../../tools/rig/toolchains.ts'
 
-export const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+export const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 export const IDS = [1, 2, 3]
 export const CLIENT_HOST = '10.0.0.100'
 export const BOOTSTRAP = IDS.map((id) => `10.0.0.${id}:9092`).join()

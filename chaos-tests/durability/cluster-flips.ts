@@ -3,7 +3,7 @@
  * cleanly stopped or running. No node may serve wrong data, no acknowledged record may be lost, and
  * within 30 s the node's logs must again be identical to those of the others.
  *
- *   node dist/chaos-tests/durability/cluster-flips.js --flips 10000 [--seed S] [--minutes M]
+ *   node chaos-tests/durability/cluster-flips.ts --flips 10000 [--seed S] [--minutes M]
  *
  * The run ends after the given number of flips or minutes, and prints the totals.
  */

@@ -3,7 +3,7 @@
  * records in transactions while three nodes are repeatedly killed with SIGKILL. Every record must
  * be copied once and in order, and the last stable offset must never stall for long.
  *
- *   node dist/chaos-tests/durability/copies.js --kills 10 --records 100000 [--seed S]
+ *   node chaos-tests/durability/copies.ts --kills 10 --records 100000 [--seed S]
  */
 
 import { spawn } from 'node:child_process'

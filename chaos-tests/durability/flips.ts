@@ -3,7 +3,7 @@
  * Every later read must return correct data or an error, the other partitions must be intact, and
  * the node must report any loss in its log or metrics.
  *
- *   node dist/chaos-tests/durability/flips.js --flips 1000 [--seed S]
+ *   node chaos-tests/durability/flips.ts --flips 1000 [--seed S]
  *     [--per-start 8] [--per-log 1]
  */
 

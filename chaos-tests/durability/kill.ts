@@ -3,7 +3,7 @@
  * idempotent producers write with acks=all. At the end, every acknowledged record must be present
  * exactly once, in order, at its acknowledged offset.
  *
- *   node dist/chaos-tests/durability/kill.js --kills 100 [--client raw|confluent] [--seed S]
+ *   node chaos-tests/durability/kill.ts --kills 100 [--client raw|confluent] [--seed S]
  */
 
 import { spawn } from 'node:child_process'

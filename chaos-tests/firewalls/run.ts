@@ -73,7 +73,7 @@ async function check(
   rule: (typeof RULES)[number],
 ): Promise<string> {
   const registries = IDS.map((id) => `127.0.0.1:${REGISTRY_PORT + id}`).join()
-  const program = fileURLToPath(new URL('./clients.js', import.meta.url))
+  const program = fileURLToPath(new URL('./clients.ts', import.meta.url))
   const clients = fork(program, [group.bootstrap, registries], { cwd: group.nodes[0]!.directory })
   const progressMs = new Map<string, number>()
   let names: readonly string[] | undefined

@@ -26,7 +26,7 @@ import {
   withTokenListener,
 } from './stage.ts'
 
-const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const INSIDE = 'IN_DNS_NAMESPACE'
 const FILES = {
   'resolv.conf': 'nameserver 127.0.0.1\noptions timeout:30 attempts:2\n',
@@ -159,7 +159,7 @@ describe('chaos-tests/hangs: DNS', function () {
       writeFileSync(join(directory, name), text)
       steps.push(`mount --bind "$1/${name}" /etc/${name}`)
     }
-    steps.push('exec "$0" dist/tools/test/run.js chaos-tests/hangs/dns.suite.ts')
+    steps.push('exec "$0" tools/test/run.ts chaos-tests/hangs/dns.suite.ts')
     const args = [...unshare, steps.join('\n'), process.execPath, directory]
     const env = { ...process.env, [INSIDE]: 'true' }
     const { status, stdout, stderr } = spawnSync('unshare', args, { cwd: ROOT, env })

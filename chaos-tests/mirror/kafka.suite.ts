@@ -21,7 +21,7 @@ import { ServerGroup } from '../../tools/rig/server-group.ts'
 import { prepareKafkaLibs, Unavailable } from '../../tools/rig/toolchains.ts'
 import { assertSame, HURRY, Party, textRecords, WAIT } from './party.ts'
 
-const PAGE = new URL('../../../docs/start/from-kafka.md', import.meta.url)
+const PAGE = new URL('../../docs/start/from-kafka.md', import.meta.url)
 const MONTH_MS = 30 * 86_400_000
 /** The topics of Kafka Streams' `WordCountDemo`. */
 const [LINES, COUNTS] = ['streams-plaintext-input', 'streams-wordcount-output']

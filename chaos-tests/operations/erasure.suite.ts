@@ -19,7 +19,7 @@ import { app, tumbling } from '../../libraries/streams/app.ts'
 import { temporaryDirectory } from '../../tools/rig/processes.ts'
 import { ServerGroup } from '../../tools/rig/server-group.ts'
 
-const PAGE = new URL('../../../docs/operate/erasure.md', import.meta.url)
+const PAGE = new URL('../../docs/operate/erasure.md', import.meta.url)
 const [DEADLINES, ERASE, DELETE_STATE, BACK_UP, ...others] = readFileSync(PAGE, 'utf8')
   .matchAll(/^```sh\n(.*?)^```$/gms)
   .map(([, commands]) => commands!)

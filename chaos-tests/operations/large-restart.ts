@@ -4,7 +4,7 @@
  * process start until it is live, ready and fully in sync. Also prints the CPU time until it is
  * ready, which is more reliable on a busy machine.
  *
- *   node dist/chaos-tests/operations/large-restart.js [--gigabytes 10] [--restarts 3]
+ *   node chaos-tests/operations/large-restart.ts [--gigabytes 10] [--restarts 3]
  */
 
 import { readFileSync, rmSync } from 'node:fs'

@@ -15,7 +15,7 @@ describe('odradek/queue with jobs that crash their workers', function () {
       await using nodes = await startCluster({ nodes: 3 })
       await using q = new QueueFixture(nodes.brokers.join(','), { partitions: 3 })
       for (const job of jobs) await q.add(job)
-      const programs = new Programs('../queue/crashing-worker.js', q.brokers, q.name)
+      const programs = new Programs('../queue/crashing-worker.ts', q.brokers, q.name)
       const crashing = jobs.filter((job) => job === 'fuse' || job === 'poison')
       const count = (line: string) => programs.printed.filter((one) => one === line).length
       let isOver = false

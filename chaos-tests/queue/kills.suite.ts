@@ -70,7 +70,7 @@ describe('odradek/queue under kills', function () {
     const path = join(directory, 'events')
     using history = new History(path)
     const q = new QueueFixture(nodes.bootstrap, { partitions: 6 })
-    const programs = new Programs('../queue/counting-worker.js', q.brokers, q.name, path)
+    const programs = new Programs('../queue/counting-worker.ts', q.brokers, q.name, path)
     try {
       const jobs = numbered(JOBS)
       await q.add(jobs[0]!)

@@ -8,8 +8,11 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
+import { ensureBuilt } from '../../base/testing/build.ts'
 
-const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
+ensureBuilt()
+
+const REPOSITORY = fileURLToPath(new URL('../../', import.meta.url))
 /** The directory is inside the package, so that the example can import the package by name. */
 const PLACE = join(REPOSITORY, 'dist/examples')
 const OPTIONS = '--ignoreConfig --strict --target es2023 --module nodenext --types node'.split(' ')

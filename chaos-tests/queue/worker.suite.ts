@@ -350,7 +350,7 @@ function optionTests(): void {
 
 function processTests(): void {
   const programsOf = (q: QueueFixture) =>
-    new Programs('../queue/crashing-worker.js', q.brokers, q.name)
+    new Programs('../queue/crashing-worker.ts', q.brokers, q.name)
 
   it('finishes the running job on SIGTERM', async () => {
     await using q = fixture()
@@ -625,7 +625,7 @@ function featureLevelTests(): void {
     await using _restored = { [Symbol.asyncDispose]: () => setShareVersion(q, 2) }
     await setShareVersion(q, 1)
     await q.add('poison')
-    const programs = new Programs('../queue/crashing-worker.js', q.brokers, q.name)
+    const programs = new Programs('../queue/crashing-worker.ts', q.brokers, q.name)
     for (let crash = 0; crash < 3; crash++) await once(programs.start(), 'close')
     await q.jobs.work({ attempts: 3, backoff: 0 }, () => assert.fail('the job ran again'))
     await q.until('the job is dead', () => q.events('queue.dead_lettered').length === 1)

@@ -1,18 +1,18 @@
 /**
- * Applies a deliberate bug to compiled code. A comment `// Mutation test: ID` in the product marks
+ * Applies a deliberate bug to a source file. A comment `// Mutation test: ID` in the product marks
  * the statement to change, and a mutation describes only the shape of the change. Renaming a
  * variable or moving the statement within its file therefore does not affect it.
  */
 import type { FaultName } from './runner/plan.ts'
 
-/** Changes the text of one statement. Returns undefined if the statement has another shape. */
+/** Changes one statement, given with a semicolon. Returns undefined if it has another shape. */
 export type Mutation = (statement: string) => string | undefined
 
 export interface Bug {
   /** The ID in the `// Mutation test:` comment above the statement. */
   readonly id: string
   readonly name: string
-  /** The module, relative to dist/. */
+  /** The module, relative to the repository's root. */
   readonly file: string
   readonly mutation: Mutation
   /** Another module that defines names which the mutation uses. */
@@ -21,7 +21,7 @@ export interface Bug {
   readonly faults?: readonly FaultName[]
   /** The cluster size that exposes the bug. Defaults to three. */
   readonly nodes?: number
-  /** A test, relative to dist/, that must fail. */
+  /** A test, relative to the repository's root, that must fail. */
   readonly test?: string
 }
 
@@ -32,18 +32,22 @@ export class OutOfDate extends Error {
 
 export const MARKER = /\/\/ Mutation test: ([a-z0-9, -]+)\n/g
 
-/** Returns the compiled `text` of a module with the statement marked `id` mutated. */
+/** In formatted code, a statement continues on the lines that are indented further or close it. */
+const STATEMENT = /^( *).*(\n+\1([ )\]}]|else\b).*)*/
+
+/** Returns the `text` of a module with the statement marked `id` mutated. */
 export function mutate(text: string, id: string, mutation: Mutation): string {
   const markers = [...text.matchAll(MARKER)].filter((match) => match[1]!.split(', ').includes(id))
   if (markers.length !== 1) throw new OutOfDate(`${id} is marked ${markers.length} times`)
   const start = markers[0]!.index + markers[0]![0].length
-  const end = text.indexOf(';\n', start) + 1
-  const statement = text.slice(start, end).trimStart()
+  const end = start + STATEMENT.exec(text.slice(start))![0].length
+  const statement = `${text.slice(start, end).trimStart()};`
   const mutated = mutation(statement)
   if (mutated === undefined || mutated === statement) {
     throw new OutOfDate(`${id} does not apply to the statement: ${statement}`)
   }
-  return text.slice(0, start) + mutated + text.slice(end)
+  // A marker can also precede a property or an operand, which must not end with a semicolon.
+  return text.slice(0, start) + mutated.replace(/(?<=.);$/s, '') + text.slice(end)
 }
 
 /**

@@ -38,7 +38,7 @@ describe('chaos-tests/sim', () => {
   })
 
   it('runs another build on some of the nodes', async () => {
-    const build = await loadBuild(fileURLToPath(new URL('../../..', import.meta.url)))
+    const build = await loadBuild(fileURLToPath(new URL('../..', import.meta.url)))
     const started: number[] = []
     const start: typeof build.start = (world, settings, onFatal) => {
       started.push(settings.nodeId)

@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import type { Plan } from './runner/plan.ts'
 
-const FOLDER = new URL('../../../chaos-tests/sim/regressions/', import.meta.url)
+const FOLDER = new URL('regressions/', import.meta.url)
 
 export interface StoredPlan extends Plan {
   /** The ID of a bug in bugs/. */
@@ -18,8 +18,7 @@ export function storedPlans(): Map<string, StoredPlan> {
   return new Map(readdirSync(FOLDER).map((name) => [name, read(name)]))
 }
 
-/** Changes only the line with the seed, so that the file stays formatted. */
-export function storeSeed(name: string, seed: number): void {
+export function storePlan(name: string, plan: StoredPlan): void {
   const file = new URL(name, FOLDER)
-  writeFileSync(file, readFileSync(file, 'utf8').replace(/"seed": \d+/, `"seed": ${seed}`))
+  writeFileSync(file, `${JSON.stringify(plan, null, 2)}\n`)
 }

@@ -24,7 +24,7 @@ const BRIEF = Array.from({ length: 100 }, () => 5)
 async function stderrOf(kind: string, pausesMs: readonly number[]): Promise<string> {
   await using nodes = await startCluster({ settings: { 'num.partitions': 1 } })
   const client = new Client(nodes.brokers)
-  const programs = new Programs('blocker.js', nodes.bootstrap, kind)
+  const programs = new Programs('blocker.ts', nodes.bootstrap, kind)
   try {
     const [first, ...rest] = pausesMs.map((forMs) => ['key', forMs] as const)
     await client.send(kind, [first!])

@@ -6,8 +6,11 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, parse } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { ensureBuilt } from '../../base/testing/build.ts'
 
-const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
+ensureBuilt()
+
+const REPOSITORY = fileURLToPath(new URL('../../', import.meta.url))
 /**
  * The output directory. It is inside the package, so the examples can import the package by name.
  */

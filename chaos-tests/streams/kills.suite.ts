@@ -74,7 +74,7 @@ describe('chaos-tests/streams: kills', function () {
   this.timeout(KILLS * KILL_WITHIN_MS)
 
   it('counts each record once while processes and nodes are killed', async () => {
-    await underKills('totals.js', async (client, sent) => {
+    await underKills('totals.ts', async (client, sent) => {
       await client.read('totals', sent)
       await delay(realClock, SETTLED_MS)
       const counts = new Map<string, number>()
@@ -88,7 +88,7 @@ describe('chaos-tests/streams: kills', function () {
   })
 
   it('counts each record once in windows after repartitioning', async () => {
-    await underKills('seconds.js', async (client, sent) => {
+    await underKills('seconds.ts', async (client, sent) => {
       const counted = async () => sumOf(new Map(await client.readAll('totals')) as Counts)
       const isCounted = async () => (await counted()) >= sent
       await until('all records are counted', isCounted, { timeoutMs: COUNTED_WITHIN_MS })

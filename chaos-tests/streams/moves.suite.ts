@@ -144,7 +144,7 @@ describe('chaos-tests/streams: moves', () => {
     await using nodes = BROKERS === undefined ? await startCluster({ settings }) : undefined
     const bootstrap = BROKERS ?? nodes!.bootstrap
     const client = new Client(bootstrap.split(','))
-    const programs = new Programs('totals.js', bootstrap, 'exactly-once', '20ms')
+    const programs = new Programs('totals.ts', bootstrap, 'exactly-once', '20ms')
     const watch = new Watch(client)
     try {
       await watch.start()

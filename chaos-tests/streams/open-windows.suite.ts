@@ -93,7 +93,7 @@ describe(`${KEYS} open windows or rows in a heap of 256 MB`, () => {
       await using nodes = await startCluster({ nodes: 1 })
       const client = new Client(nodes.brokers)
       const state = temporaryDirectory('open-windows')
-      const programs = new Programs('open-windows.js', nodes.bootstrap, kind, state)
+      const programs = new Programs('open-windows.ts', nodes.bootstrap, kind, state)
       try {
         for (const topic of ['events', 'replies', 'results']) await client.make(topic)
         await check(client, programs, kind, state)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { skip } from '../../base/testing/skip.ts'
 
-const MODULE = new URL('../../libraries/client/options/signals.js', import.meta.url).href
+const MODULE = new URL('../../libraries/client/options/signals.ts', import.meta.url).href
 
 /** Runs a program that sends itself SIGTERM, and returns its output and its fatal signal. */
 function terminate(prelude: string): [string, string | null] {

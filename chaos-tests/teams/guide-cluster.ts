@@ -21,7 +21,7 @@ export const PASSWORD = 'CHANGE-ME'
 
 /** Returns the first code block of a page that contains `text`. */
 export function blockOf(page: string, text: string): string {
-  const parts = readFileSync(new URL(`../../../${page}`, import.meta.url), 'utf8').split(/```.*\n/)
+  const parts = readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8').split(/```.*\n/)
   const block = parts.find((part, at) => at % 2 === 1 && part.includes(text))
   assert.ok(block, `${page} has a block with ${text}`)
   return block

@@ -8,13 +8,7 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { gunzipSync, gzipSync } from 'node:zlib'
 
-/**
- * The directory of the fixtures. The path is relative to this file's compiled location,
- * dist/chaos-tests/upgrade.
- */
-export const FIXTURES = fileURLToPath(
-  new URL('../../../chaos-tests/upgrade/fixtures/', import.meta.url),
-)
+export const FIXTURES = fileURLToPath(new URL('fixtures/', import.meta.url))
 
 /** Maps relative paths to file contents in base64. */
 export type Files = Readonly<Record<string, string>>

@@ -2,7 +2,7 @@
  * Creates the upgrade fixture for the current code, or for one of `RELEASES`. The release script
  * runs it.
  *
- *   node dist/chaos-tests/upgrade/make.js FILE [RELEASE]
+ *   node chaos-tests/upgrade/make.ts FILE [RELEASE]
  */
 
 import { createTopics } from '../../base/wire/messages/19-create-topics.ts'
@@ -129,7 +129,7 @@ const [file, name] = process.argv.slice(2)
 const release = RELEASES.find((one) => one.name === name)
 if (file === undefined || (name !== undefined && release === undefined)) {
   const names = RELEASES.map((one) => one.name).join('|')
-  process.stderr.write(`usage: node dist/chaos-tests/upgrade/make.js FILE [${names}]\n`)
+  process.stderr.write(`usage: node chaos-tests/upgrade/make.ts FILE [${names}]\n`)
   process.exit(2)
 }
 writeFixture(await make(release), file)

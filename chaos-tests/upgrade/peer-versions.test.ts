@@ -10,7 +10,7 @@ const levelsUpTo = (highest: number): number[] => Array.from({ length: highest +
 const namesIn = (table: PeerVersions): string[] => Object.values(table).flatMap(Object.keys)
 
 const read = (path: string): string =>
-  readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
+  readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
 
 describe('the API versions between nodes', () => {
   const recorded = read(`chaos-tests/upgrade/peer-versions/${PREVIOUS_RELEASE.name}.json`)

@@ -11,8 +11,8 @@ import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { freeDevPort } from '../dev/testing/free-port.ts'
 
-const AS_WINDOWS = new URL('../testing/as-windows.js', import.meta.url).href
-const LOCK = new URL('../../base/real/lock.js', import.meta.url).href
+const AS_WINDOWS = new URL('../testing/as-windows.ts', import.meta.url).href
+const LOCK = new URL('../../base/real/lock.ts', import.meta.url).href
 
 const chaos = (...words: readonly string[]) =>
   spawnSync(process.execPath, [PROGRAM, 'chaos', ...words], { encoding: 'utf8' })

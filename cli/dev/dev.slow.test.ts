@@ -10,7 +10,7 @@ import { until } from '../../base/testing/until.ts'
 import { AUTHORIZER } from '../../kafka/config/security.ts'
 import { freeDevPort } from './testing/free-port.ts'
 
-const AS_WINDOWS = new URL('../testing/as-windows.js', import.meta.url).href
+const AS_WINDOWS = new URL('../testing/as-windows.ts', import.meta.url).href
 
 const exists = (pid: number): boolean => {
   try {

@@ -40,7 +40,7 @@ import { SystemdNotice } from './systemd.ts'
 import { transportsOf } from './transports.ts'
 
 /** Next to the bundled program is a bundled thread; see `tools/release/program.ts`. */
-const WORKER_SCRIPT = import.meta.url.endsWith('.cjs') ? 'worker-thread.cjs' : 'worker-thread.js'
+const WORKER_SCRIPT = import.meta.url.endsWith('.cjs') ? 'worker-thread.cjs' : 'worker-thread.ts'
 
 export interface NodeProcessOptions extends Launch {
   readonly level: LogLevel

@@ -35,7 +35,7 @@ function nodeOf(processId: number | string | undefined): string | undefined {
   if (processId === undefined) return undefined
   const words = (systemText(`/proc/${processId}/cmdline`) ?? '').split('\0')
   const at = words.indexOf('start')
-  const isNode = at > 0 && words.slice(0, at).some((word) => /odradek|cli[/\\]main\.js$/.test(word))
+  const isNode = at > 0 && words.slice(0, at).some((word) => /odradek|cli[/\\]main\.ts$/.test(word))
   if (!isNode || words[at + 1] === undefined) return undefined
   return `It is used by process ${processId}, the node configured by ${words[at + 1]}.`
 }

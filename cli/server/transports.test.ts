@@ -178,7 +178,7 @@ ${more}`),
   })
 
   it('starts from the sample file in the manual', async () => {
-    const page = readFileSync(new URL('../../../docs/operate/security.md', import.meta.url), 'utf8')
+    const page = readFileSync(new URL('../../docs/operate/security.md', import.meta.url), 'utf8')
     const sample = page.split('```').find((block) => block.includes('listeners=SASL_SSL://:9092'))!
     const printed = settingsOf(sample)
     assert.equal(printed.voters.length, 3)

@@ -26,7 +26,7 @@ interface Sent {
   headers?: Record<string, string>
 }
 
-const CLOCK_JUMP = new URL('../testing/clock-jump.js', import.meta.url).href
+const CLOCK_JUMP = new URL('../testing/clock-jump.ts', import.meta.url).href
 
 describe('cli/sql', () => {
   let cluster: TestCluster

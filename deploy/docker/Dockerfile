@@ -10,12 +10,9 @@ COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts
 COPY . .
 # Build with the same V8 flag as the entry point, because V8 accepts a code cache only under the
-# flags that created it. Tests and repository tools are left out of the image.
+# flags that created it.
 RUN NODE_OPTIONS=--max-semi-space-size=16 npm run build \
- && npm prune --omit=dev --ignore-scripts \
- && chmod 755 dist/node/odradek.cjs \
- && rm -rf dist/chaos-tests dist/tools \
- && find dist \( -name '*.test.*' -o -name '*.d.ts' -o -name '*.map' -o -path '*/.tsbuildinfo*' \) -delete
+ && npm prune --omit=dev --ignore-scripts
 
 FROM ${RUNTIME}
 ARG REVISION=unknown

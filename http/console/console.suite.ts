@@ -15,7 +15,7 @@ import { startMailWorker } from './testing/mail-worker.ts'
 import { startRelay } from './testing/proxy.ts'
 import { Shop } from './testing/shop.ts'
 
-const SCREENSHOT = new URL('../../../docs/operate/console.png', import.meta.url)
+const SCREENSHOT = new URL('../../docs/operate/console.png', import.meta.url)
 const SCREENSHOT_BYTES_MAX = 200_000
 const markup = (field: string) => `<img src=x onerror=alert(1)><b>${field}</b>"'/&amp;`
 

@@ -15,7 +15,7 @@ import type { Job, JobReply, JobResult, RegistryReply, RegistryRequest, SchemaJo
 
 /** Next to the bundled program is a bundled decoder; see `tools/release/program.ts`. */
 const SCRIPT = new URL(
-  import.meta.url.endsWith('.cjs') ? 'decoder.cjs' : 'main.js',
+  import.meta.url.endsWith('.cjs') ? 'decoder.cjs' : 'main.ts',
   import.meta.url,
 )
 const HEAP_MB_MAX = 256

@@ -28,7 +28,7 @@ interface KafkaSetting {
 }
 
 const lines = (name: string) =>
-  readFileSync(new URL(`../../../kafka/${name}`, import.meta.url), 'utf8')
+  readFileSync(new URL(`../${name}`, import.meta.url), 'utf8')
     .trim()
     .split('\n')
     .map((line) => JSON.parse(line))

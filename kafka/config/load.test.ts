@@ -6,7 +6,7 @@ import { editDistance, nearestName } from '../../base/suggest.ts'
 import { loadSettings, type SettingsSources } from './load.ts'
 
 const testdata = (name: string) =>
-  readFileSync(new URL(`../../../kafka/config/testdata/${name}`, import.meta.url), 'utf8')
+  readFileSync(new URL(`testdata/${name}`, import.meta.url), 'utf8')
 
 const file = (text: string) => ({ path: 'a.properties', text })
 const load = (text: string, more: SettingsSources = {}) =>

@@ -7,7 +7,7 @@ import { GROUP_SETTINGS } from './group-settings.ts'
 import { boundOf } from './group-values.ts'
 import { TOPIC_SETTINGS } from './topic-settings.ts'
 
-const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const FOLDERS = ['base', 'cli', 'http', 'kafka', 'node', 'raft', 'replication', 'storage']
 /** Files that do not count as reading a setting: tests and the definitions. */
 const NOT_A_READER = /\.test\.ts$|\/testing\/|^kafka\/config\/(broker\/|docs)/

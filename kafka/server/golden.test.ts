@@ -17,7 +17,7 @@ interface Golden {
 }
 
 function golden(file: string): Golden[] {
-  const path = new URL(`../../../kafka/testdata/golden/${file}`, import.meta.url)
+  const path = new URL(`../testdata/golden/${file}`, import.meta.url)
   return readFileSync(path, 'utf8')
     .trim()
     .split('\n')

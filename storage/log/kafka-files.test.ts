@@ -15,7 +15,7 @@ import { decodeSnapshot, encodeSnapshot } from './producers/producer-snapshot.ts
 import { Producers } from './producers/producer-state.ts'
 
 /** Partition directories written by Apache Kafka 4.3.1. */
-const KAFKA = fileURLToPath(new URL('../../../storage/log/testdata/kafka-4.3.1', import.meta.url))
+const KAFKA = fileURLToPath(new URL('testdata/kafka-4.3.1', import.meta.url))
 const TRANSACTIONS = 'transactions-0'
 const LZ4 = 'lz4-0'
 const EVERYTHING = Number.MAX_SAFE_INTEGER

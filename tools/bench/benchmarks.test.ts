@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { BENCHMARKS, selectBenchmarks } from './benchmarks.ts'
 import { HEADLINE_BENCHMARKS } from './headlines.ts'
 
-const PAGE = new URL('../../../docs/internals/benchmarks.md', import.meta.url)
+const PAGE = new URL('../../docs/internals/benchmarks.md', import.meta.url)
 const NAMES = BENCHMARKS.map(({ name }) => name)
 
 describe('tools/bench/benchmarks', () => {

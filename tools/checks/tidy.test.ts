@@ -5,10 +5,9 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { dirname, join, posix } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { join, posix } from 'node:path'
 
-const ROOT = join(dirname(fileURLToPath(import.meta.url)), '../../..')
+const ROOT = join(import.meta.dirname, '../..')
 const LINE_LENGTH_MAX = 100
 
 /**
@@ -31,7 +30,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['base/testing/free-ports.ts', 'node:dgram node:events node:net', 'reserves real ports'],
   ['base/testing/free-ports.test.ts', 'node:child_process node:events node:net', 'two processes'],
   ['testing/killed-ports.suite.ts', 'node:diagnostics_channel', 'counts real sockets'],
-  ['base/testing/program.ts', 'node:url', 'locates the built command'],
+  ['base/testing/build.ts', '*', 'runs the build'],
   ['base/testing/unchecked.ts', '*', 'reports to the process that runs the checks'],
   ['node/peers/slow-link.suite.ts', '*', 'slows down real connections'],
   ['base/testing/clock-suite.ts', 'Date', 'the reference for the clock under test'],
@@ -139,6 +138,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['libraries/streams/state/', 'node:os', 'tests of real stores: temporary directories'],
   ['docs/examples/', 'process.argv', 'programs that take the brokers as an argument'],
   ['tools/', '*', 'programs that build, test and check the repository'],
+  ['testing/cluster.test.ts', 'node:os', 'temporary directories for real nodes'],
   ['testing/options.slow.test.ts', 'node:child_process node:test', 'a process with fake timers'],
   ['chaos-tests/', '*', 'drives real processes'],
 ]
@@ -232,7 +232,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
     'tools/release/program.ts',
     'tools/release/streams.test.ts',
     'tools/release/bundling.slow.test.ts',
-    'chaos-tests/sim/bugs.slow.test.ts',
+    'chaos-tests/sim/bugs.test.ts',
   ],
 }
 

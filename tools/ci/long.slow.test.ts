@@ -22,7 +22,7 @@ export const PARTS = [
 ]
 export const commandsOf = (part) => part.commands`
 const SKIPS = `
-const { printUnchecked } = await import(new URL('dist/base/testing/unchecked.js', import.meta.url))
+const { printUnchecked } = await import(new URL('base/testing/unchecked.ts', import.meta.url))
 printUnchecked('disks: this needs root')`
 
 describe('tools/ci/long', () => {
@@ -33,7 +33,7 @@ describe('tools/ci/long', () => {
   afterEach(() => rmSync(cwd, { recursive: true, force: true }))
 
   const long = (...args: string[]): SpawnSyncReturns<string> =>
-    spawnSync(process.execPath, ['dist/tools/ci/long.js', ...args], { cwd, encoding: 'utf8' })
+    spawnSync(process.execPath, ['tools/ci/long.ts', ...args], { cwd, encoding: 'utf8' })
   const commit = (): void => {
     const settings = ['user.name=test', 'user.email=test@example.com', 'commit.gpgsign=false']
     execFileSync('git', ['add', '.'], { cwd })
@@ -43,8 +43,8 @@ describe('tools/ci/long', () => {
   it('resumes on the same commit, and explains each part that has not passed', function () {
     if (spawnSync('bash', ['-c', 'git init'], { cwd }).status !== 0)
       skip(this, 'needs bash and git')
-    for (const name of MODULES) cpSync(join(ROOT, `dist/${name}.js`), join(cwd, `dist/${name}.js`))
-    writeFileSync(join(cwd, 'dist/tools/ci/parts.js'), PARTS)
+    for (const name of MODULES) cpSync(join(ROOT, `${name}.ts`), join(cwd, `${name}.ts`))
+    writeFileSync(join(cwd, 'tools/ci/parts.ts'), PARTS)
     writeFileSync(join(cwd, 'skips.js'), SKIPS)
     writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }')
     writeFileSync(join(cwd, '.gitignore'), 'dist')

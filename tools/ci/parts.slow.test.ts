@@ -38,7 +38,7 @@ function testPrograms(): string[] {
   )
   // A file that parses options is meant for the command line. Any other is a child process.
   const isStarted = (path: string) => {
-    const name = new RegExp(`['/]${posix.basename(path, '.ts')}(\\.js)?'`)
+    const name = new RegExp(`['/]${posix.basename(path, '.ts')}(\\.ts)?'`)
     const isNamed = [...texts].some(([other, text]) => other !== path && name.test(text))
     return isNamed && !/\b(checkedArgs|parseArgs)\(/.test(texts.get(path)!)
   }
@@ -64,7 +64,7 @@ describe('tools/ci/parts', () => {
   it('runs each test program', () => {
     const programs = testPrograms()
     assert.ok(programs.includes('chaos-tests/durability/kill.ts'))
-    const isRun = (path: string) => words.includes(`dist/${path.replace(/ts$/, 'js')}`)
+    const isRun = (path: string) => words.includes(path)
     assert.deepEqual(
       programs.filter((path) => !isRun(path)),
       [],
@@ -77,8 +77,8 @@ describe('tools/ci/parts', () => {
 
   it('names only scripts and programs that exist, and has no empty part', () => {
     for (const name of scriptsRun) assert.ok(name in scripts, name)
-    for (const word of words.filter((word) => /^dist\/.*\.js$/.test(word))) {
-      assert.ok(existsSync(join(ROOT, word.replace(/^dist\/(.*)js$/, '$1ts'))), word)
+    for (const word of words.filter((word) => /\.ts$/.test(word))) {
+      assert.ok(existsSync(join(ROOT, word)), word)
     }
     for (const part of PARTS) assert.notEqual(commandsOf(part).length, 0, part.name)
   })

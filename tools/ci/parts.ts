@@ -26,15 +26,15 @@ export const PARTS: readonly Part[] = [
   {
     name: 'latest-node',
     description: 'Both tiers of tests on the latest release of Node',
-    commands: ['.ci/with-node latest dist/tools/test/run.js --tier all --seed $SEED'],
+    commands: ['.ci/with-node latest tools/test/run.ts --tier all --seed $SEED'],
   },
   {
     name: 'models',
     description: 'The model tests of the log, and the request fuzzer',
     commands: [
-      'node dist/storage/log/testing/model-run.js --seeds 1000 --from $SEED',
-      'node dist/storage/log/testing/model-run.js --seeds 300 --store --from $SEED',
-      'node dist/kafka/api/testing/fuzz-run.js --minutes 5 --seed $SEED',
+      'node storage/log/testing/model-run.ts --seeds 1000 --from $SEED',
+      'node storage/log/testing/model-run.ts --seeds 300 --store --from $SEED',
+      'node kafka/api/testing/fuzz-run.ts --minutes 5 --seed $SEED',
     ],
   },
   {
@@ -85,7 +85,7 @@ export const PARTS: readonly Part[] = [
   {
     name: 'firewalls',
     description: 'Every kind of client, on real nodes with one or two blocked directions',
-    commands: ['node dist/chaos-tests/firewalls/run.js'],
+    commands: ['node chaos-tests/firewalls/run.ts'],
   },
   ...Object.entries({
     nodes: 'nodes',
@@ -96,17 +96,17 @@ export const PARTS: readonly Part[] = [
   }).map(([name, stages]) => ({
     name: `drills-${name}`,
     description: 'Incidents on real nodes, with Prometheus, Alertmanager and the runbooks',
-    commands: [`node dist/chaos-tests/drills/run.js ${stages}`],
+    commands: [`node chaos-tests/drills/run.ts ${stages}`],
   })),
   {
     name: 'durability',
     description: 'Real nodes under kills, power cuts, full disks and flipped bits',
     suites: /^chaos-tests\/durability\//,
     commands: [
-      'node dist/chaos-tests/durability/kill.js --kills 10 --seed $SEED',
-      'node dist/chaos-tests/durability/copies.js --kills 2 --records 20000 --seed $SEED',
-      'node dist/chaos-tests/durability/flips.js --flips 200 --seed $SEED',
-      'node dist/chaos-tests/durability/cluster-flips.js --flips 400 --minutes 5 --seed $SEED',
+      'node chaos-tests/durability/kill.ts --kills 10 --seed $SEED',
+      'node chaos-tests/durability/copies.ts --kills 2 --records 20000 --seed $SEED',
+      'node chaos-tests/durability/flips.ts --flips 200 --seed $SEED',
+      'node chaos-tests/durability/cluster-flips.ts --flips 400 --minutes 5 --seed $SEED',
     ],
   },
   {
@@ -119,7 +119,7 @@ export const PARTS: readonly Part[] = [
     name: 'operations',
     description: 'Operating procedures on real clusters',
     suites: /^chaos-tests\/(operations|teams|upgrade)\//,
-    commands: ['node dist/chaos-tests/operations/large-restart.js --gigabytes 1 --restarts 1'],
+    commands: ['node chaos-tests/operations/large-restart.ts --gigabytes 1 --restarts 1'],
   },
   {
     name: 'hangs',
@@ -150,7 +150,7 @@ export const PARTS: readonly Part[] = [
     name: 'streams-kafka',
     description: 'Stream processing on Apache Kafka, and compared with Kafka Streams',
     suites: /^chaos-tests\/streams\/(kafka|compared|examples)/,
-    commands: ['node dist/chaos-tests/streams/compared/run.js --cases 10000 --seed $SEED'],
+    commands: ['node chaos-tests/streams/compared/run.ts --cases 10000 --seed $SEED'],
   },
   {
     name: 'streams-state',
@@ -227,7 +227,7 @@ export const PARTS: readonly Part[] = [
     commands: [
       'npm run bench -- --short',
       'npm run bench -- --short --peer kafka --only-peer perf-tools-tls keyed-synced service',
-      'node dist/tools/bench/streams/compare-builds.js --short',
+      'node tools/bench/streams/compare-builds.ts --short',
     ],
   },
   {
@@ -253,8 +253,6 @@ export function commandsOf(part: Part): readonly string[] {
     .map((path) => relative(ROOT, path).replaceAll('\\', '/'))
     .filter((path) => PARTS.find(({ suites }) => suites?.test(path)) === part)
   const first =
-    suites.length === 0
-      ? []
-      : [`node dist/tools/test/run.js --long --seed $SEED ${suites.join(' ')}`]
+    suites.length === 0 ? [] : [`node tools/test/run.ts --long --seed $SEED ${suites.join(' ')}`]
   return [...first, ...(part.commands ?? [])]
 }

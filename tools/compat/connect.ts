@@ -3,7 +3,7 @@
  * `exactly.once.source.support`, and kills the worker while the source file grows. Each line must
  * be in the topic once and in order, and the sink file must contain every line.
  *
- *   node dist/tools/compat/connect.js KAFKA_LIBS
+ *   node tools/compat/connect.ts KAFKA_LIBS
  */
 import assert from 'node:assert/strict'
 import { appendFile, readFile, writeFile } from 'node:fs/promises'

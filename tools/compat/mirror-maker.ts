@@ -3,7 +3,7 @@
  * `exactly.once.source.support`, and kills it while it copies. Records must arrive once and in
  * order, and topic configs and group offsets must be mirrored.
  *
- *   node dist/tools/compat/mirror-maker.js KAFKA_LIBS
+ *   node tools/compat/mirror-maker.ts KAFKA_LIBS
  */
 import kafkajs, { type Admin } from 'kafkajs'
 import { freePorts } from '../../base/testing/free-ports.ts'

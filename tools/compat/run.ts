@@ -96,7 +96,7 @@ const kafkaProgram = (name: string, ...libs: (() => Promise<string>)[]): Client 
   name,
   prepare: async () => [
     process.execPath,
-    here(`${name}.js`),
+    here(`${name}.ts`),
     ...(await Promise.all(libs.map((prepare) => prepare()))),
   ],
   hasCross: false,
@@ -133,7 +133,7 @@ const CLIENTS: readonly Client[] = [
   kafkaProgram('mirror-maker', prepareKafkaLibs, prepareConnectLibs),
   olderJava('3.9.1'),
   olderJava('2.8.2'),
-  { name: 'kafkajs', prepare: async () => [process.execPath, here('kafkajs.js')], hasCross: true },
+  { name: 'kafkajs', prepare: async () => [process.execPath, here('kafkajs.ts')], hasCross: true },
   { name: 'kafka-python', prepare: python('kafka_python_driver.py'), hasCross: true },
   { name: 'confluent-kafka', prepare: python('confluent_driver.py'), hasCross: true },
   {
@@ -149,7 +149,7 @@ const CLIENTS: readonly Client[] = [
     name: 'kcat',
     prepare: async () => {
       await prepareKcat()
-      return [process.execPath, here('kcat.js')]
+      return [process.execPath, here('kcat.ts')]
     },
     hasCross: true,
   },

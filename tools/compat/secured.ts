@@ -7,12 +7,11 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { PROGRAM } from '../../base/testing/program.ts'
 import { COMPAT_SOURCES, run } from '../rig/toolchains.ts'
 import { kafkaPython, kafkaTool, PASTED, type Runner, TOPIC } from './pasted.ts'
 import type { Report } from './report.ts'
 
-const MAIN = fileURLToPath(new URL('../../cli/main.js', import.meta.url))
 const READY_MS = 60_000
 const PORT = 18_000 + (process.pid % 90) * 5
 const CLIENT_FILE = 'client.properties'
@@ -28,7 +27,7 @@ export async function runSecured(
 ): Promise<void> {
   // The apostrophe and the space test that each snippet quotes paths correctly.
   const root = join(logDirectory, "alice's cluster")
-  const args = [MAIN, 'dev', '--secure', '--data', root, '--port', String(PORT)]
+  const args = [PROGRAM, 'dev', '--secure', '--data', root, '--port', String(PORT)]
   const dev = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'ignore'] })
   const ended = once(dev, 'exit')
   try {
@@ -88,7 +87,7 @@ class DevCluster {
   /** Creates the topic, because some clients do not request auto-creation. */
   async makeTopic(): Promise<void> {
     const access = ['-b', `127.0.0.1:${PORT}`, '--command-config', this.clientFile]
-    const made = await run(process.execPath, [MAIN, 'topic', 'create', TOPIC, ...access])
+    const made = await run(process.execPath, [PROGRAM, 'topic', 'create', TOPIC, ...access])
     assert.equal(made.code, 0, made.stderr)
   }
 

@@ -2,7 +2,7 @@
  * Runs two instances of Kafka Streams' `WordCountDemo` with `exactly_once_v2`, and kills each once
  * while input arrives. Each word's counts must rise from 1 without gaps or duplicates.
  *
- *   node dist/tools/compat/word-count.js KAFKA_LIBS
+ *   node tools/compat/word-count.ts KAFKA_LIBS
  */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'

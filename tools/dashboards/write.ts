@@ -1,13 +1,13 @@
 /**
  * Generates the dashboard JSON files. After changing a dashboard, run `node
- * dist/tools/dashboards/write.js`.
+ * tools/dashboards/write.ts`.
  */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { DASHBOARDS } from './dashboards.ts'
 import { renderDashboard } from './panels.ts'
 
-const directory = fileURLToPath(new URL('../../../deploy/grafana/dashboards', import.meta.url))
+const directory = fileURLToPath(new URL('../../deploy/grafana/dashboards', import.meta.url))
 mkdirSync(directory, { recursive: true })
 for (const plan of DASHBOARDS) {
   const text = `${JSON.stringify(renderDashboard(plan), null, 2)}\n`

@@ -83,7 +83,7 @@ export async function checkChart(report: Report): Promise<void> {
   await report.check('chart: secrets come only from a Secret', () => checkSecrets(helm))
   await report.check('kubernetes: the plain manifests match the chart', async () => {
     if (readFileSync(PLAIN, 'utf8') !== plainManifests(await render(helm, []))) {
-      throw new Error('out of date: run HELM=... node dist/tools/deploy/write-manifests.js')
+      throw new Error('out of date: run HELM=... node tools/deploy/write-manifests.ts')
     }
     return undefined
   })

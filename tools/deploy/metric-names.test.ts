@@ -8,7 +8,7 @@ import { FAMILIES } from '../../node/metrics/all.ts'
 import { DASHBOARDS } from '../dashboards/dashboards.ts'
 import { renderDashboard } from '../dashboards/panels.ts'
 
-const HERE = fileURLToPath(new URL('../../../deploy/', import.meta.url))
+const HERE = fileURLToPath(new URL('../../deploy/', import.meta.url))
 /** Metrics that come from prom-client or from Prometheus itself. */
 const FOREIGN = /^(process_|nodejs_)[a-z0-9_]+$|^(up|ALERTS)$/
 const NAME = /\b((?:odradek|process|nodejs)_[a-z0-9_]+)\b(?!:)|(?<![:\w])(up)(?=\{)/g

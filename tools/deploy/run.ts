@@ -7,6 +7,7 @@
  */
 
 import { fileURLToPath } from 'node:url'
+import { ensureBuilt } from '../../base/testing/build.ts'
 import { VERSION } from '../../node/version.ts'
 import { checkChart } from './chart.ts'
 import { checkCompose, checkSecuredCompose } from './compose.ts'
@@ -20,6 +21,8 @@ import { checkNodes } from './nodes.ts'
 import { checkPackage } from './package.ts'
 import { Report } from './report.ts'
 import { checkUnit, UNIT_HOSTS } from './unit.ts'
+
+ensureBuilt()
 
 type Check = (report: Report) => Promise<void>
 

@@ -9,8 +9,8 @@ import { pipeline } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { Skip } from './report.ts'
 
-/** The repository root. The compiled file is in dist/tools/deploy. */
-export const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+/** The repository root. */
+export const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 /** The directory of `lab/lab.sh`, in which .ci/tools also installs programs. */
 export const LAB = process.env['LAB'] ?? '/var/tmp/odradek-lab'
 /** Directories of administration tools that may be missing from PATH. */

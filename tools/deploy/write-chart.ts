@@ -1,12 +1,12 @@
 /**
  * Copies the Prometheus rules and Grafana dashboards into the chart, which can read only its own
- * files. After changing them, run `node dist/tools/deploy/write-chart.js`.
+ * files. After changing them, run `node tools/deploy/write-chart.ts`.
  */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { chartFiles } from './chart-files.ts'
 
-const deploy = fileURLToPath(new URL('../../../deploy/', import.meta.url))
+const deploy = fileURLToPath(new URL('../../deploy/', import.meta.url))
 const directory = `${deploy}helm/odradek/files`
 rmSync(`${directory}/dashboards`, { recursive: true, force: true })
 mkdirSync(`${directory}/dashboards`, { recursive: true })

@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { makeProgram } from '../../cli/program.ts'
 
-const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const read = (path: string) => readFileSync(`${ROOT}${path}`, 'utf8')
 
 function pages(): string[] {
@@ -86,10 +86,12 @@ describe('tools/docs/commands: commands in the docs', () => {
           count++
           assert.ok(name! in scripts, `${page}: npm run ${name}`)
         }
-        for (const [, path] of line.matchAll(/node dist\/(\S+)\.c?js/g)) {
+        for (const [, path] of line.matchAll(
+          /node ((?:dist|tools|chaos-tests|storage|kafka)\/\S+)/g,
+        )) {
           count++
-          const isThere = ['ts', 'cts'].some((ending) => existsSync(`${ROOT}${path}.${ending}`))
-          assert.ok(isThere, `${page}: node dist/${path}.js`)
+          const source = path!.replace(/^dist\/(.*)cjs$/, '$1cts')
+          assert.ok(existsSync(ROOT + source), `${page}: node ${path}`)
         }
       }
     }

@@ -7,6 +7,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { ensureBuilt } from '../../base/testing/build.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { must, ROOT, run } from '../deploy/tools.ts'
@@ -15,6 +16,8 @@ import { PROBES } from './probes.ts'
 import { PRINTED_BROKER, type Project } from './program.ts'
 import { checkExample, SCENARIOS } from './scenarios.ts'
 import { followTutorial, TUTORIAL } from './tutorial.ts'
+
+ensureBuilt()
 
 const OTHER_RUNTIMES = [
   ['Bun', '@oven/bun-linux-x64', 'bin/bun'],

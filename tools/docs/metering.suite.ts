@@ -11,6 +11,7 @@ import { join } from 'node:path'
 import { json as jsonOf } from 'node:stream/consumers'
 import { isDeepStrictEqual } from 'node:util'
 import { SimRandom } from '../../base/sim/random.ts'
+import { ensureBuilt } from '../../base/testing/build.ts'
 import { freePorts } from '../../base/testing/free-ports.ts'
 import { SEED } from '../../base/testing/test-run.ts'
 import { until } from '../../base/testing/until.ts'
@@ -19,6 +20,8 @@ import { startCluster } from '../../testing/cluster.ts'
 import { ROOT } from '../test/files.ts'
 import { blockOf } from './examples.ts'
 import { Program, runCommands, scriptOf } from './program.ts'
+
+ensureBuilt()
 
 const WAIT = { timeoutMs: 300_000, intervalMs: 500 }
 const FILES = ['metering.mts', 'statements.mts', 'usage-web.mts']

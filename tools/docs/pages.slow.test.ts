@@ -12,7 +12,7 @@ import { chartFiles } from '../deploy/chart-files.ts'
 import { chartSum } from '../deploy/chart-sum.ts'
 import { generatedPages } from './generated-pages.ts'
 
-const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const read = (path: string) => readFileSync(`${ROOT}${path}`, 'utf8')
 
 const pagesBelow = (folder: string) =>
@@ -173,7 +173,7 @@ describe('tools/docs/pages', () => {
     const files = chartFiles((path) => read(`deploy/${path}`))
     for (const [path, text] of files) {
       const found = read(`deploy/helm/odradek/files/${path}`)
-      assert.equal(found, text, `${path}: run node dist/tools/deploy/write-chart.js`)
+      assert.equal(found, text, `${path}: run node tools/deploy/write-chart.ts`)
     }
     const dashboards = readdirSync(`${ROOT}deploy/helm/odradek/files/dashboards`)
     assert.equal(dashboards.length, files.size - 1)
@@ -203,10 +203,6 @@ describe('tools/docs/pages', () => {
     const head = read('deploy/kubernetes/odradek.yaml').split('\n', 3)
     assert.match(head[0]!, /tools\/deploy\/write-manifests\.ts/)
     const sum = chartSum(`${ROOT}deploy/helm/odradek`)
-    assert.equal(
-      head[1],
-      `# Chart ${sum}`,
-      'run HELM=... node dist/tools/deploy/write-manifests.js',
-    )
+    assert.equal(head[1], `# Chart ${sum}`, 'run HELM=... node tools/deploy/write-manifests.ts')
   })
 })

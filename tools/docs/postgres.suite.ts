@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { SimRandom } from '../../base/sim/random.ts'
+import { ensureBuilt } from '../../base/testing/build.ts'
 import { freePorts } from '../../base/testing/free-ports.ts'
 import { SEED } from '../../base/testing/test-run.ts'
 import { until } from '../../base/testing/until.ts'
@@ -18,6 +19,8 @@ import { orSkip, prepareJars } from '../rig/toolchains.ts'
 import { ROOT } from '../test/files.ts'
 import { blockOf } from './examples.ts'
 import { Program, runCommands, scriptOf } from './program.ts'
+
+ensureBuilt()
 
 const PAGE = 'docs/build/postgres.md'
 const PAYMENTS = topic('payments', {

@@ -6,11 +6,14 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
+import { ensureBuilt } from '../../base/testing/build.ts'
 import { planNodes } from '../../cli/dev/dev-node.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { printedExamples } from './examples.ts'
 
-const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+ensureBuilt()
+
+const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const TSC_OPTIONS = '--ignoreConfig --strict --target es2023 --module nodenext --types node'
 
 function codeBlocks(language: string): string[] {

@@ -1,8 +1,11 @@
 /** Generates a page for each library from the type declarations that the package ships. */
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { ensureBuilt } from '../../base/testing/build.ts'
 import { ROOT } from '../test/files.ts'
 import { generatedFrom } from './markdown.ts'
+
+ensureBuilt()
 
 /** The entry point and the guide of each library. */
 const LIBRARIES = {

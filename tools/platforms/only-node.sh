@@ -8,5 +8,4 @@ trap 'rm -rf "$bin"' EXIT
 ln -s "$(node -p process.execPath)" "$bin/node"
 # The tests of other programs are skipped on purpose.
 unset UNCHECKED_FILE
-PATH=$bin node tools/release/build.js
-PATH=$bin node dist/tools/test/run.js "$@"
+PATH=$bin node tools/test/run.ts "$@"

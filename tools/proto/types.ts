@@ -4,7 +4,7 @@ import { definitions } from '../../proto/load.ts'
 
 const HEADING = `/**
  * The messages of the .proto files, as proto-loader reads and writes them. Written by
- * \`node dist/tools/proto/generate.js\`; a test compares the two.
+ * \`node tools/proto/generate.ts\`; a test compares the two.
  */
 `
 

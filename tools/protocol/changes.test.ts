@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { changesBetween, factsIn } from './changes.ts'
 
-const TESTDATA = fileURLToPath(new URL('../../../kafka/testdata/', import.meta.url))
+const TESTDATA = fileURLToPath(new URL('../../kafka/testdata/', import.meta.url))
 
 describe('tools/protocol/changes', () => {
   it('reports a new version and its field, but not the fields that continue in it', async () => {

@@ -10,7 +10,7 @@ import { messageOf } from '../../base/errors.ts'
 import { run } from '../rig/toolchains.ts'
 import { changesBetween, factsIn } from './changes.ts'
 
-const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
+const REPOSITORY = fileURLToPath(new URL('../../', import.meta.url))
 const SOURCES = join(REPOSITORY, 'tools/protocol')
 const TESTDATA = join(REPOSITORY, 'kafka/testdata')
 

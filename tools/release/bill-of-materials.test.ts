@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict'
+import { ensureBuilt } from '../../base/testing/build.ts'
 import { keepWhatRuns, problemWith } from './bill-of-materials.ts'
+
+ensureBuilt()
 
 const component = (name: string, version: string) => ({ name, version, type: 'library' })
 const manifest = {

@@ -10,7 +10,7 @@ import { skip } from '../../base/testing/skip.ts'
 import { startCluster, type TestCluster } from '../../testing/cluster.ts'
 import { temporaryDirectory } from '../rig/processes.ts'
 
-const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
+const REPOSITORY = fileURLToPath(new URL('../../', import.meta.url))
 const AS_PROCESS_1 = ['--map-root-user', '--pid', '--fork', '--kill-child', process.execPath]
 
 describe('tools/release: the libraries in a bundle', () => {

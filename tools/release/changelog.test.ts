@@ -31,7 +31,7 @@ describe('tools/release/changelog', () => {
   })
 
   it('has a section for the version that the code says it is', () => {
-    const text = readFileSync(new URL('../../../CHANGELOG.md', import.meta.url), 'utf8')
+    const text = readFileSync(new URL('../../CHANGELOG.md', import.meta.url), 'utf8')
     assert.equal(sectionsOf(text)[0]?.version, VERSION)
     const others = problemsWith(text, VERSION).filter((one) => !one.includes('not released'))
     assert.deepEqual(others, [])

@@ -4,10 +4,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { gunzipSync, gzipSync } from 'node:zlib'
+import { ensureBuilt } from '../../base/testing/build.ts'
 import { CONSOLE_FILES, consoleAsset } from '../../http/server/console-assets.ts'
 import { writeConsole } from './program.ts'
 
-const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+ensureBuilt()
+
+const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const GZIPPED_BYTES_MAX = 120_000
 
 describe('tools/release/console', () => {

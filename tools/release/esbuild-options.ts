@@ -14,22 +14,24 @@ const FOR_NODE = {
   target: 'node26',
   legalComments: 'none',
   logLevel: 'warning',
-  // This makes a bundle a third smaller. Names are kept for stack traces.
-  minifyWhitespace: true,
   lineLimit: 200,
   define: { 'import.meta.libzstd': JSON.stringify(LIBZSTD) },
 } as const satisfies BuildOptions
 
 const { dependencies, optionalDependencies } = JSON.parse(
-  readFileSync(new URL('../../../package.json', import.meta.url), 'utf8'),
+  readFileSync(new URL('../../package.json', import.meta.url), 'utf8'),
 )
 /** The libraries import the packages that are installed with them, and contain any others. */
 export const INSTALLED = Object.keys({ ...dependencies, ...optionalDependencies })
+
+/** Applications pass the libraries through bundlers and runtimes that may not parse `using`. */
+export const PORTABLE_SYNTAX = { using: false }
 
 export const ES_MODULES = {
   ...FOR_NODE,
   format: 'esm',
   external: INSTALLED,
+  supported: PORTABLE_SYNTAX,
 } as const satisfies BuildOptions
 
 export const COMMON_JS = {

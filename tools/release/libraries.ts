@@ -1,18 +1,27 @@
-/** Writes the files that the `exports` of package.json name: the code and the types. */
+/**
+ * Writes the files that the `exports` of package.json name: the code and the types. The code is not
+ * minified, because Node prints the line that has thrown an uncaught error.
+ */
 import { execFileSync } from 'node:child_process'
-import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { brotliCompressSync } from 'node:zlib'
 import { build } from 'esbuild'
-import { COMMON_JS, ES_MODULES, INSTALLED, lazyEntries } from './esbuild-options.ts'
+import {
+  COMMON_JS,
+  ES_MODULES,
+  INSTALLED,
+  lazyEntries,
+  PORTABLE_SYNTAX,
+} from './esbuild-options.ts'
 
-const CLIENT = 'dist/libraries/client/client.js'
-const STREAMS = 'dist/libraries/streams/app.js'
-const DRIVER = 'dist/libraries/streams/testing/driver.js'
-const QUEUE = 'dist/libraries/queue/queue.js'
-const SCHEMAS = 'dist/libraries/schemas/schemas.js'
-const THREAD = 'dist/libraries/client/keep-alive/thread.js'
-const TESTING = 'dist/testing/start-cluster.js'
+const CLIENT = 'libraries/client/client.ts'
+const STREAMS = 'libraries/streams/app.ts'
+const DRIVER = 'libraries/streams/testing/driver.ts'
+const QUEUE = 'libraries/queue/queue.ts'
+const SCHEMAS = 'libraries/schemas/schemas.ts'
+const THREAD = 'libraries/client/keep-alive/thread.ts'
+const TESTING = 'testing/start-cluster.ts'
 const LIBRARIES = {
   client: CLIENT,
   streams: STREAMS,
@@ -25,10 +34,10 @@ const LIBRARIES = {
  * file adds a millisecond to an import. They share one chunk if all entry points import them.
  */
 const SHARED = [
-  'dist/base/bytes.js',
-  'dist/libraries/client/options/duration.js',
-  'dist/libraries/client/topics/codec.js',
-  'dist/libraries/client/topics/topic.js',
+  'base/bytes.ts',
+  'libraries/client/options/duration.ts',
+  'libraries/client/topics/codec.ts',
+  'libraries/client/topics/topic.ts',
 ]
 const FOLDER = 'dist/libraries'
 /** A temporary folder, which keeps these declarations apart from those of `tsc -b`. */
@@ -51,6 +60,7 @@ async function threadCode(root: string): Promise<string> {
     absWorkingDir: root,
     write: false,
     minify: true,
+    supported: { ...COMMON_JS.supported, ...PORTABLE_SYNTAX },
     // The thread reads no records.
     define: { ...COMMON_JS.define, 'import.meta.libzstd': '""' },
     banner: { js: `'use strict';const moduleUrl = process.execPath;` },
@@ -60,11 +70,8 @@ async function threadCode(root: string): Promise<string> {
 
 /** Bundles the libraries, so that they load faster. They share their classes and codecs. */
 async function writeEsModules(root: string, define: Record<string, string>): Promise<void> {
-  // Chunk names contain a content hash, so old chunks would otherwise accumulate. The subfolders
-  // are the compiler's output.
-  for (const entry of readdirSync(join(root, FOLDER), { withFileTypes: true })) {
-    if (entry.isFile()) rmSync(join(root, FOLDER, entry.name))
-  }
+  // Chunk names contain a content hash, so old chunks would otherwise accumulate.
+  rmSync(join(root, FOLDER), { recursive: true, force: true })
   await build({
     ...ES_MODULES,
     entryPoints: LIBRARIES,
@@ -91,6 +98,7 @@ async function writeCommonJs(root: string, define: Record<string, string>): Prom
     define: { ...COMMON_JS.define, ...define },
     outfile: `${FOLDER}/libraries.cjs`,
     external: INSTALLED,
+    supported: { ...COMMON_JS.supported, ...PORTABLE_SYNTAX },
     banner: { js: `'use strict';${COMMON_JS.banner.js}` },
   })
   for (const name of Object.keys(LIBRARIES)) {
@@ -128,9 +136,7 @@ async function writeTesting(root: string): Promise<void> {
 export function writeTypes(root: string): void {
   const folder = join(root, 'dist/types')
   rmSync(folder, { recursive: true, force: true })
-  const entries = [...Object.values(LIBRARIES), TESTING].map((path) =>
-    path.slice('dist/'.length, -3),
-  )
+  const entries = [...Object.values(LIBRARIES), TESTING].map((path) => path.slice(0, -'.ts'.length))
   emitDeclarations(root, entries)
   const modules = new Set(entries.map((entry) => join(entry)))
   for (const module of modules) {
@@ -159,7 +165,6 @@ function emitDeclarations(root: string, modules: readonly string[]): void {
       outDir: '.',
       composite: false,
       noCheck: true,
-      emitDeclarationOnly: true,
     },
     files: modules.map((module) => join(root, `${module}.ts`)),
   }

@@ -3,8 +3,11 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { join, relative, resolve } from 'node:path'
+import { ensureBuilt } from '../../base/testing/build.ts'
 import { filesBelow, ROOT } from '../test/files.ts'
 import { bundledPackages } from './program.ts'
+
+ensureBuilt()
 
 /** The bundled packages that parse no network input and verify no credentials, by their job. */
 const WITHOUT_NETWORK_INPUT: Readonly<Record<string, string>> = {

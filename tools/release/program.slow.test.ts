@@ -1,4 +1,4 @@
-/** Tests how `odradek` chooses between the bundle and the modules, with tiny stand-ins for both. */
+/** Tests how `odradek` starts its bundle and caches its code, with a tiny stand-in for it. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import {
@@ -14,7 +14,6 @@ import {
   rmSync,
   statSync,
   symlinkSync,
-  utimesSync,
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -24,7 +23,6 @@ import { skip } from '../../base/testing/skip.ts'
 import { ROOT } from '../deploy/tools.ts'
 import { withDigest, writeCompiled } from './program.ts'
 import { recordStartCache } from './start-cache.ts'
-import { isUpToDate } from './up-to-date.ts'
 
 /** A preloaded script that prints whether V8 rejected the code cache. */
 const LISTEN = `
@@ -47,10 +45,6 @@ describe('tools/release/program', () => {
     folder = join(root, 'dist/node')
     mkdirSync(folder, { recursive: true })
     copyFileSync(PROGRAM, join(folder, 'odradek.cjs'))
-    mkdirSync(join(root, 'dist/cli'))
-    writeFileSync(join(root, 'dist/cli/main.js'), `process.stdout.write('modules')`)
-    mkdirSync(join(root, 'dist/.tsbuildinfo'))
-    writeFileSync(join(root, 'dist/.tsbuildinfo/node'), '')
     writeFileSync(join(root, 'listen.cjs'), LISTEN)
   })
   afterEach(() => rmSync(root, { recursive: true, force: true }))
@@ -58,6 +52,7 @@ describe('tools/release/program', () => {
   it('runs only on the Node.js versions that package.json allows', () => {
     const { engines } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
     const [major, minor] = engines.node.slice('>='.length).split('.').map(Number)
+    writeFileSync(join(folder, 'program.cjs'), codeThatPrints('started'))
     const startAs = (version: string) => {
       const preload = join(root, 'version.cjs')
       writeFileSync(
@@ -68,7 +63,7 @@ describe('tools/release/program', () => {
       return spawnSync(process.execPath, args, { encoding: 'utf8' })
     }
     for (const version of [`${major}.${minor}.0`, `${major + 1}.0.0`]) {
-      assert.equal(startAs(version).stdout, 'modules')
+      assert.equal(startAs(version).stdout, 'started')
     }
     for (const version of [`${major}.${minor - 1}.9`, `${major - 2}.${minor + 1}.0`]) {
       const { status, stderr } = startAs(version)
@@ -255,41 +250,8 @@ describe('tools/release/program', () => {
     assert.match(stderr, /npm run build/)
   })
 
-  it('is not used if the compiler has run since it was built', async () => {
-    assert.equal(output(), 'modules')
-    await writeCompiled(folder, codeThatPrints('one'))
-    assert.match(output(), /one/)
-    writeFileSync(join(root, 'dist/.tsbuildinfo/log'), '')
-    assert.equal(output(), 'modules')
-  })
-
-  it('is rebuilt after a compile, an install or a change of Node version', async () => {
-    const isWritten = () => !isUpToDate(root)
-    assert.equal(isWritten(), true)
-    writeFileSync(join(folder, 'program.licences.txt'), '')
-    await writeCompiled(folder, codeThatPrints('one'))
-    assert.equal(isWritten(), false)
-    const later = Date.now() / 1000 + 5
-    for (const path of ['dist/.tsbuildinfo/log', 'node_modules/.package-lock.json']) {
-      mkdirSync(dirname(join(root, path)), { recursive: true })
-      writeFileSync(join(root, path), '')
-      utimesSync(join(root, path), later, later)
-      assert.equal(isWritten(), true, path)
-      rmSync(join(root, path))
-    }
-    assert.equal(isWritten(), false)
-    appendFileSync(join(folder, 'program.v8'), '-of-another-kind')
-    assert.equal(isWritten(), true)
-  })
-
   it('can be run by its name, as npx does', () => {
     const { status, error } = spawnSync(join(ROOT, 'cli/bin.cjs'), ['--version'])
     assert.deepEqual({ status, error }, { status: 0, error: undefined })
-  })
-
-  it('ignores a stray file next to the source folders', async () => {
-    await writeCompiled(folder, codeThatPrints('one'))
-    writeFileSync(join(root, 'dist/.DS_Store'), '')
-    assert.equal(output(), 'rejected: false, one')
   })
 })

@@ -4,7 +4,7 @@
  */
 
 import { createHash } from 'node:crypto'
-import { copyFileSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { chmodSync, copyFileSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { build, type Plugin } from 'esbuild'
@@ -23,14 +23,14 @@ const RULE = `\n${'-'.repeat(80)}\n\n`
  * that decodes records for the HTTP API, the worker threads, and the providers for IAM roles.
  */
 const CHUNKS = {
-  'worker-thread': 'dist/cli/server/worker-thread.js',
-  decoder: 'dist/http/decoder/main.js',
-  aws: 'dist/base/real/aws-providers.js',
+  'worker-thread': 'cli/server/worker-thread.ts',
+  decoder: 'http/decoder/main.ts',
+  aws: 'base/real/aws-providers.ts',
 }
 const LOAD_AWS_CHUNK: Plugin = {
   name: 'load-aws-chunk',
   setup(bundler) {
-    bundler.onResolve({ filter: /\/aws-providers\.js$/ }, () => ({
+    bundler.onResolve({ filter: /\/aws-providers\.ts$/ }, () => ({
       path: './aws.cjs',
       external: true,
     }))
@@ -45,23 +45,25 @@ const EVERYDAY = [
 const ONLY_EVERYDAY: Plugin = {
   name: 'only-everyday',
   setup(bundler) {
-    bundler.onResolve({ filter: /\.js$/ }, ({ path, importer, kind }) => {
-      const isCommand = /cli.program\.js$/.test(importer) && kind !== 'import-statement'
-      return isCommand && !EVERYDAY.includes(basename(path, '.js')) ? { external: true } : undefined
+    bundler.onResolve({ filter: /\.ts$/ }, ({ path, importer, kind }) => {
+      const isCommand = /cli.program\.ts$/.test(importer) && kind !== 'import-statement'
+      return isCommand && !EVERYDAY.includes(basename(path, '.ts')) ? { external: true } : undefined
     })
   },
 }
+/** This makes a bundle a third smaller. Names are kept for stack traces. */
+const MINIFIED = { ...COMMON_JS, minifyWhitespace: true }
 const BANNER = { js: COMMON_JS.banner.js + REAL_TIMERS }
 
 /**
- * Writes the bundle to `dist/node` under `root`. The compiler must have run first. The bundle
- * exports `main()`, which runs the command line, and `testing()`, which returns `odradek/testing`.
+ * Writes the bundle to `dist/node` under `root`. The bundle exports `main()`, which runs the
+ * command line, and `testing()`, which returns `odradek/testing`.
  */
 export async function writeProgram(root: string): Promise<void> {
   const folder = join(root, 'dist/node')
-  const entries = { main: 'dist/cli/main.js', testing: 'dist/testing/start-cluster.js' }
+  const entries = { main: 'cli/main.ts', testing: 'testing/start-cluster.ts' }
   const { outputFiles, metafile } = await build({
-    ...COMMON_JS,
+    ...MINIFIED,
     stdin: lazyEntries(root, entries),
     absWorkingDir: root,
     write: false,
@@ -73,15 +75,24 @@ export async function writeProgram(root: string): Promise<void> {
   const inputs = [...Object.keys(metafile.inputs), ...(await writeChunks(root)), LIBZSTD_INPUT]
   writeFileSync(join(folder, 'program.licences.txt'), licences(root, inputs))
   await writeEveryday(root)
+  await writeEntryPoint(root)
   if ((await writeCompiled(folder, outputFiles[0]!.text)) === 'all') {
     process.stderr.write('The build could not start a node, so it wrote a larger code cache.\n')
   }
 }
 
+async function writeEntryPoint(root: string): Promise<void> {
+  const outfile = join(root, 'dist/node/odradek.cjs')
+  // An outdated Node.js must be able to parse the file, which tells the user to upgrade.
+  await build({ entryPoints: [join(root, 'node/odradek.cts')], outfile, target: 'es2020' })
+  // Container images run this file directly.
+  chmodSync(outfile, 0o755)
+}
+
 async function writeEveryday(root: string): Promise<void> {
   const { outputFiles } = await build({
-    ...COMMON_JS,
-    stdin: lazyEntries(root, { main: 'dist/cli/main.js' }),
+    ...MINIFIED,
+    stdin: lazyEntries(root, { main: 'cli/main.ts' }),
     absWorkingDir: root,
     write: false,
     external: NATIVE,
@@ -94,7 +105,7 @@ async function writeEveryday(root: string): Promise<void> {
 /** Returns the input files. */
 async function writeChunks(root: string): Promise<string[]> {
   const { metafile } = await build({
-    ...COMMON_JS,
+    ...MINIFIED,
     entryPoints: CHUNKS,
     absWorkingDir: root,
     outdir: 'dist/node',

@@ -9,6 +9,7 @@
 import { createHash } from 'node:crypto'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { ensureBuilt } from '../../base/testing/build.ts'
 import { RECORDS_VERSION } from '../../kafka/metadata/image/features.ts'
 import { PEER_VERSIONS } from '../../kafka/peer-versions.ts'
 import { VERSION } from '../../node/version.ts'
@@ -17,6 +18,8 @@ import { PARTS } from '../ci/parts.ts'
 import { must, ROOT, run } from '../deploy/tools.ts'
 import { billOfMaterials } from './bill-of-materials.ts'
 import { problemsWith } from './changelog.ts'
+
+ensureBuilt()
 
 const TARGET = join(ROOT, 'dist/release')
 const FIXTURES = 'chaos-tests/upgrade/fixtures'
@@ -59,9 +62,9 @@ async function make(version: string): Promise<void> {
   const bill = `odradek-${version}.cdx.json`
   writeFileSync(join(TARGET, bill), await billOfMaterials())
   const fixture = `${FIXTURES}/${version}.json.gz`
-  await must(process.execPath, ['dist/chaos-tests/upgrade/make.js', fixture])
+  await must(process.execPath, ['chaos-tests/upgrade/make.ts', fixture])
   const streams = `chaos-tests/upgrade/streams/fixtures/${version}.json.br`
-  await must(process.execPath, ['dist/chaos-tests/upgrade/streams/make.js', streams])
+  await must(process.execPath, ['chaos-tests/upgrade/streams/make.ts', streams])
   const peers = `chaos-tests/upgrade/peer-versions/${version}.json`
   const recorded = { highestLevel: RECORDS_VERSION, table: PEER_VERSIONS }
   writeFileSync(peers, `${JSON.stringify(recorded, null, 2)}\n`)

@@ -3,21 +3,24 @@ import { execFileSync } from 'node:child_process'
 import { createRequire } from 'node:module'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
+import { ensureBuilt } from '../../base/testing/build.ts'
 import { ES_MODULES } from './esbuild-options.ts'
 
-const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
+ensureBuilt()
+
+const REPOSITORY = fileURLToPath(new URL('../../', import.meta.url))
 /** The specifier that users import. */
 const PACKAGE = 'odradek/streams'
 const ENTRIES = [
-  'dist/libraries/client/client.js',
-  'dist/libraries/client/keep-alive/thread.js',
-  'dist/libraries/queue/queue.js',
-  'dist/libraries/streams/app.js',
-  'dist/libraries/streams/testing/driver.js',
+  'libraries/client/client.ts',
+  'libraries/client/keep-alive/thread.ts',
+  'libraries/queue/queue.ts',
+  'libraries/streams/app.ts',
+  'libraries/streams/testing/driver.ts',
 ]
 /** The code that an import compiles. The rest is loaded on first use. */
-const LOADED_CHARACTERS_MAX = { [PACKAGE]: 200_000, 'odradek/client': 40_000 }
-const BROKER = /^dist\/(base\/security\/|(?!(base|libraries)\/))/
+const LOADED_CHARACTERS_MAX = { [PACKAGE]: 270_000, 'odradek/client': 52_000 }
+const BROKER = /^(base\/security\/|(?!(base|libraries|node_modules)\/))/
 /** The security modules that a client needs, for authentication and the types of the ACL APIs. */
 const CLIENT_SECURITY = new RegExp(
   '/security/(scram|acls|quotas|token-source|issuer-keys|client-identity|key-store|der|jaas|' +
@@ -35,7 +38,7 @@ describe('tools/release: the libraries', () => {
       metafile: true,
     })
     const loaded = Object.keys(metafile.inputs)
-    assert.ok(loaded.includes('dist/libraries/client/fetcher.js'))
+    assert.ok(loaded.includes('libraries/client/fetcher.ts'))
     assert.deepEqual(
       loaded.filter((path) => BROKER.test(path) && !CLIENT_SECURITY.test(path)),
       [],

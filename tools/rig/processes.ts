@@ -47,7 +47,7 @@ export interface ServerOptions {
   isDamaged?: boolean
 }
 
-const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
+const REPOSITORY = fileURLToPath(new URL('../../', import.meta.url))
 const KAFKA_FLAGS = [
   '-Xmx1G',
   '-Xms1G',
@@ -209,9 +209,8 @@ export class ServerProcess {
   /** Stops the server and removes its directory. The first errors in its log are printed. */
   async remove(): Promise<void> {
     await this.stop()
-    const { peer, isDamaged } = this.options
-    const isChecked =
-      peer === 'odradek' && this.#main().startsWith(join(REPOSITORY, 'dist')) && isDamaged !== true
+    const { peer, program, isDamaged } = this.options
+    const isChecked = peer === 'odradek' && (program ?? PROGRAM) === PROGRAM && isDamaged !== true
     const lines = isChecked ? this.logTail(Number.POSITIVE_INFINITY).split('\n') : []
     for (const line of lines.filter((one) => ERROR_LINE.test(one)).slice(0, ERROR_LINES_SHOWN)) {
       process.stderr.write(`The node at ${this.bootstrap} logged: ${line}\n`)
@@ -232,13 +231,13 @@ export class ServerProcess {
   }
 
   /**
-   * Returns the server's entry point. Runtime arguments such as `--import` hooks work only with the
-   * unbundled modules, not with the bundle.
+   * Returns the server's entry point. Hooks and debuggers need the sources instead of the bundle.
    */
   #main(): string {
     if (this.options.program !== undefined) return this.options.program
-    const useBundle = this.options.runtimeArguments === undefined && DEBUG_FLAGS.length === 0
-    return useBundle ? PROGRAM : join(REPOSITORY, 'dist/cli/main.js')
+    const useBundle =
+      !this.options.runtimeArguments?.includes('--import') && DEBUG_FLAGS.length === 0
+    return useBundle ? PROGRAM : join(REPOSITORY, 'cli/main.ts')
   }
 
   #javaFlags(): readonly string[] {

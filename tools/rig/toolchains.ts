@@ -24,8 +24,7 @@ import { lockFile } from '../../base/real/lock.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { TOOL_CACHE } from './tool-cache.ts'
 
-/** Drivers in other languages are read from the repository, because they are not in `dist`. */
-const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
+const REPOSITORY = fileURLToPath(new URL('../../', import.meta.url))
 export const COMPAT_SOURCES = join(REPOSITORY, 'tools/compat/')
 const PREPARE_LIMIT_MS = 9 * 60_000
 /** Time limit for compiling librdkafka on a busy machine. */

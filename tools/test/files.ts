@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-export const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+export const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const NO_SOURCES = ['node_modules', 'dist', 'coverage', 'testdata']
 
 /** Lists the source files below a folder whose names end in `suffix`, sorted. */

@@ -3,13 +3,12 @@
  * reason for a skip and the cause of an error. This one sends a summary of the file as text.
  */
 import { skipReasonOf } from '../../base/testing/skip.ts'
-import { withSourcePositions } from './source-positions.ts'
 
 /** The runner of the main process emits this event with the `Summary` of each file. */
 export const FILE_ENDED = 'file ended'
 
 export interface Summary {
-  /** The path of the compiled file, or undefined if it has no test. */
+  /** The path of the file, or undefined if it has no test. */
   file: string | undefined
   passed: number
   tookMs: number
@@ -46,7 +45,7 @@ function titleOf(test: Mocha.Runnable): string {
 /** The stack of the error and of each of its causes, without Mocha's frames. */
 export function errorText(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
-  const stack = withSourcePositions(error.stack ?? '').replace(/\n.*node_modules\/mocha\/.*/g, '')
+  const stack = (error.stack ?? '').replace(/\n.*node_modules\/mocha\/.*/g, '')
   const text = stack.includes(error.message) ? stack : `${error.name}: ${error.message}\n${stack}`
   return error.cause === undefined ? text : `${text}\ncause: ${errorText(error.cause)}`
 }

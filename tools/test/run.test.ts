@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 
-const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 
 function run(names: string[], ...options: string[]) {
   const files = names.map((name) => `tools/test/testdata/${name}.suite.ts`)
-  const args = ['dist/tools/test/run.js', ...files, ...options]
+  const args = ['tools/test/run.ts', ...files, ...options]
   return spawnSync(process.execPath, args, { cwd: ROOT, encoding: 'utf8' })
 }
 

@@ -3,6 +3,7 @@ import { existsSync, mkdtempSync, rmSync, statSync } from 'node:fs'
 import { availableParallelism, loadavg, tmpdir } from 'node:os'
 import { join, relative, resolve } from 'node:path'
 import Mocha from 'mocha'
+import { ensureBuilt, shareCompileCache } from '../../base/testing/build.ts'
 import { checkedArgs, oneOf, whole } from '../../base/testing/flags.ts'
 import { printUnchecked, UNCHECKED_FILE } from '../../base/testing/unchecked.ts'
 import { counted } from '../../base/units.ts'
@@ -25,8 +26,6 @@ const HELP = `npm test -- [FILE | FOLDER]... [OPTION]...
   --long       run the long form of each test, which has more seeds and cases
   --seed N     generate cases from this seed instead of the fixed one
   --seeds N    run this many consecutive seeds in each test that loops over seeds`
-
-const DIST = join(ROOT, 'dist')
 
 /** Slow suites (`*.suite.ts`) run only when they are named. */
 function testsOf(name: string): string[] {
@@ -52,9 +51,7 @@ function inRunningOrder(files: readonly string[]): string[] {
     .map(({ path }) => path)
 }
 
-const compiled = (source: string): string =>
-  join(DIST, relative(ROOT, source).replace(/\.ts$/, '.js'))
-const sourceName = (file = DIST): string => relative(DIST, file).replace(/\.js$/, '.ts')
+const sourceName = (file = ROOT): string => relative(ROOT, file)
 const print = (line: string): void => void process.stdout.write(`${line}\n`)
 
 /** Prints a line for each file as it ends, and returns the summaries. */
@@ -71,19 +68,19 @@ async function runMocha(files: readonly string[], options: Mocha.MochaOptions): 
     const failures = [{ title: 'running the file', error }]
     onFile({ file, passed: 0, tookMs: 0, failures, skipped: [] })
   }
-  const tool = (name: string): string => join(DIST, 'tools/test', name)
+  const tool = (name: string): string => join(import.meta.dirname, name)
   class Reporter extends Mocha.reporters.Base {
     constructor(runner: Mocha.Runner & { workerReporter?(path: string): void }) {
       super(runner)
-      runner.workerReporter!(tool('reporter.js'))
+      runner.workerReporter!(tool('reporter.ts'))
       runner.on(FILE_ENDED, onFile)
       // A file has failed to load, or its worker has died.
       runner.on('fail', (_, error: { file: string }) => onCrash(error.file, errorText(error)))
     }
   }
-  const require = ['compiler.js', 'leak-check.js', 'property-seed.js'].map(tool)
+  const require = ['compiler.ts', 'leak-check.ts', 'property-seed.ts'].map(tool)
   const mocha = new Mocha({ ...options, require, reporter: Reporter }).parallelMode(true)
-  mocha.files = inRunningOrder(files).map(compiled)
+  mocha.files = inRunningOrder(files)
   // Mocha does not replace a dead worker. If none is left, the event loop runs empty.
   await new Promise((resolve) => {
     process.once('beforeExit', resolve)
@@ -154,6 +151,9 @@ async function main(): Promise<void> {
   const cache = mkdtempSync(join(tmpdir(), 'odradek-cache-'))
   process.env['XDG_CACHE_HOME'] = cache
   process.env['TOOL_CACHE'] = TOOL_CACHE
+  shareCompileCache()
+  // Otherwise the first test that needs the bundles builds them, and a unit test needs no build.
+  if (positionals.length === 0) ensureBuilt()
   const options = { jobs: Number(values.jobs), timeout: timeoutS * 1000, grep: values.grep }
   const summaries = await runMocha(queue, options)
   rmSync(cache, { recursive: true, force: true })

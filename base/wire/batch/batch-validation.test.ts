@@ -70,7 +70,7 @@ interface Broken {
   verdict: { stage: string; error: string; stored?: string; recordErrors?: number[] }
 }
 
-const file = new URL('../../../../base/wire/testdata/batches/broken.jsonl', import.meta.url)
+const file = new URL('../testdata/batches/broken.jsonl', import.meta.url)
 const broken = readFileSync(file, 'utf8')
   .trim()
   .split('\n')

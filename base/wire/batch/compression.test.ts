@@ -17,7 +17,7 @@ import { zstdFrames } from './zstd.ts'
 const decompressZstd = (bytes: Buffer, limitBytes: number) =>
   decompressNew('zstd', bytes, limitBytes)
 const testdata = (name: string) =>
-  readFileSync(new URL(`../../../../base/wire/testdata/compressed/${name}`, import.meta.url))
+  readFileSync(new URL(`../testdata/compressed/${name}`, import.meta.url))
 
 /** The text that the reference zstd and lz4 tools compressed into testdata/compressed. */
 function plainText(): Buffer {

@@ -102,7 +102,7 @@ describe('base/wire/batch: framing of compressed streams', () => {
   })
 
   it('zstd: reaches the same verdict for flipped bits on every Node version', () => {
-    const packed = readFileSync(new URL(`../../../../${SMALL_FRAME}`, import.meta.url))
+    const packed = readFileSync(new URL(`../../../${SMALL_FRAME}`, import.meta.url))
     const verdicts = createHash('sha256')
     for (let bit = 0; bit < packed.length * 8; bit += 3) {
       const bytes = Buffer.from(packed)

@@ -23,7 +23,7 @@ import {
 } from './records.ts'
 
 const testdata = (name: string) => {
-  const file = new URL(`../../../../base/wire/testdata/batches/${name}`, import.meta.url)
+  const file = new URL(`../testdata/batches/${name}`, import.meta.url)
   const lines = readFileSync(file, 'utf8').trim().split('\n')
   return lines.map((line) => JSON.parse(line) as Golden)
 }

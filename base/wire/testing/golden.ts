@@ -27,8 +27,7 @@ import {
   ZERO_UUID,
 } from '../schema.ts'
 
-// The path is relative to dist/base/wire/testing.
-const TESTDATA = new URL('../../../../kafka/testdata/', import.meta.url)
+const TESTDATA = new URL('../../../kafka/testdata/', import.meta.url)
 
 export type Json = null | boolean | number | string | Json[] | { [name: string]: Json }
 export type JsonObject = { [name: string]: Json }

@@ -28,7 +28,7 @@ export const PROBED_NODES = {
   count: 3,
   program: PROGRAM,
   // V8 chooses this heap limit in a container of 1 GiB.
-  runtimeArguments: ['--max-old-space-size=512', '--expose-gc', '--require', pathOf('probe.cjs')],
+  runtimeArguments: ['--max-old-space-size=512', '--expose-gc', '--require', pathOf('probe.cts')],
   environmentOf: (directory: string) => ({ PROBE_SOCKET: socketIn(directory) }),
 } satisfies GroupOptions
 

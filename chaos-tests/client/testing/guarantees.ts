@@ -16,7 +16,7 @@ import {
 import { eventually, type Fixture, fixture, gate, type Numbers, range, sleep } from './fixture.ts'
 
 const MIB = 1024 * 1024
-const CLIENT = new URL('../../../libraries/client/client.js', import.meta.url).href
+const CLIENT = new URL('../../../libraries/client/client.ts', import.meta.url).href
 
 async function created(f: Fixture): Promise<Numbers> {
   const another = f.another()

@@ -1,10 +1,8 @@
-/** The code that a node runs: either this build or another one in a mixed-version cluster. */
-import { existsSync } from 'node:fs'
 import { registerHooks } from 'node:module'
-import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { loadSettings } from '../../../kafka/config/load.ts'
 import { Node } from '../../../node/node.ts'
+import { moduleIn } from '../../../tools/rig/checkouts.ts'
 
 export interface Build {
   readonly loadSettings: typeof loadSettings
@@ -15,12 +13,7 @@ export interface Build {
  * The modules that define error classes. They resolve to this build's copies, so that `instanceof`
  * in another build recognises the simulation's errors.
  */
-const SHARED: ReadonlySet<string> = new Set([
-  'base/assert.js',
-  'base/errors.js',
-  'base/object-store.js',
-  'base/rpc.js',
-])
+const SHARED = ['base/assert', 'base/errors', 'base/object-store', 'base/rpc']
 
 export const OWN_BUILD: Build = { loadSettings, start: Node.start.bind(Node) }
 
@@ -29,20 +22,18 @@ export const OWN_BUILD: Build = { loadSettings, start: Node.start.bind(Node) }
  * dependencies installed. Call it at most once per process.
  */
 export async function loadBuild(directory: string): Promise<Build> {
-  const other = `${pathToFileURL(resolve(directory, 'dist')).href}/`
-  const own = new URL('../../../', import.meta.url).href
+  const urlOf = (name: string) => pathToFileURL(moduleIn(directory, name)).href
+  const own = new Map(
+    SHARED.map((name) => [urlOf(name), import.meta.resolve(`../../../${name}.ts`)]),
+  )
   registerHooks({
     resolve(specifier, context, next) {
       const found = next(specifier, context)
-      const name = found.url.slice(other.length)
-      return found.url.startsWith(other) && SHARED.has(name) ? { ...found, url: own + name } : found
+      const url = own.get(found.url)
+      return url === undefined ? found : { url }
     },
   })
-  // Older builds keep the settings code elsewhere.
-  const config = ['kafka/config', 'config', 'node/config'].find((folder) =>
-    existsSync(resolve(directory, 'dist', folder)),
-  )
-  const settings = (await import(`${other}${config}/load.js`)) as Pick<Build, 'loadSettings'>
-  const node = (await import(`${other}node/node.js`)) as { Node: typeof Node }
+  const settings = (await import(urlOf('kafka/config/load'))) as Pick<Build, 'loadSettings'>
+  const node = (await import(urlOf('node/node'))) as { Node: typeof Node }
   return { loadSettings: settings.loadSettings, start: node.Node.start.bind(node.Node) }
 }

@@ -1,14 +1,15 @@
 /** Runs plans in parallel, with one simulation per worker thread. */
-import { isMainThread, parentPort, Worker } from 'node:worker_threads'
+import { isMainThread, parentPort, Worker, type WorkerOptions } from 'node:worker_threads'
+import { shareCompileCache } from '../../../base/testing/build.ts'
 import type { Plan } from './plan.ts'
 import { type RunResult, runPlan } from './sim-run.ts'
 
 export class SimThread {
   readonly #worker: Worker
 
-  /** `script` is this file, or its counterpart in a mutated copy of the build. */
-  constructor(script = new URL(import.meta.url)) {
-    this.#worker = new Worker(script)
+  constructor(options?: WorkerOptions) {
+    shareCompileCache()
+    this.#worker = new Worker(import.meta.filename, options)
   }
 
   /** Runs a plan. Only one call may be in progress at a time. */

@@ -13,7 +13,7 @@ const TOLERANCE = 1.2
 
 async function measure(topics: number, partitionsPerTopic: number, workMax: number) {
   const workerData: IdleCluster = { topics, partitionsPerTopic, durationMs: DURATION_MS, workMax }
-  const worker = new Worker(new URL('./idle-cluster.js', import.meta.url), { workerData })
+  const worker = new Worker(new URL('./idle-cluster.ts', import.meta.url), { workerData })
   const [measurement] = await once(worker, 'message')
   await worker.terminate()
   return measurement as Measurement

@@ -23,9 +23,7 @@ export interface AllKept {
   readonly differences: readonly Difference[]
 }
 
-const FILE = fileURLToPath(
-  new URL('../../../../chaos-tests/streams/testdata/compared.json', import.meta.url),
-)
+const FILE = fileURLToPath(new URL('../testdata/compared.json', import.meta.url))
 
 export function readKept(): AllKept {
   return JSON.parse(readFileSync(FILE, 'utf8')) as AllKept

@@ -1,8 +1,8 @@
 /**
  * Compares our operators with those of Kafka Streams on random topologies and input.
  *
- *   node dist/chaos-tests/streams/compared/run.js [--cases N] [--seed N]
- *   node dist/chaos-tests/streams/compared/run.js --record     rewrites testdata/compared.json
+ *   node chaos-tests/streams/compared/run.ts [--cases N] [--seed N]
+ *   node chaos-tests/streams/compared/run.ts --record     rewrites testdata/compared.json
  */
 import { messageOf } from '../../../base/errors.ts'
 import { checkedArgs, whole } from '../../../base/testing/flags.ts'

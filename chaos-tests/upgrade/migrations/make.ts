@@ -9,7 +9,7 @@ import { fixtureOf, MIGRATION_CASES } from './cases.ts'
 
 const migration = MIGRATION_CASES.find(({ step }) => String(step) === process.argv[2])
 if (migration === undefined) {
-  process.stderr.write('usage: node dist/chaos-tests/upgrade/migrations/make.js STEP\n')
+  process.stderr.write('usage: node chaos-tests/upgrade/migrations/make.ts STEP\n')
   process.exit(2)
 }
 const program = await prepareRelease(

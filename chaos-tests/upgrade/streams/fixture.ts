@@ -17,10 +17,7 @@ import { RELEASES } from '../../../tools/rig/releases.ts'
 import { type Files, writeFiles } from '../fixture.ts'
 import { INPUTS, inputOf, linesOf, OUT, type Result } from './program.ts'
 
-/** The path is relative to this file's compiled location, dist/chaos-tests/upgrade/streams. */
-export const STREAM_FIXTURES = fileURLToPath(
-  new URL('../../../../chaos-tests/upgrade/streams/fixtures/', import.meta.url),
-)
+export const STREAM_FIXTURES = fileURLToPath(new URL('fixtures/', import.meta.url))
 
 export const STREAM_RELEASES = RELEASES.filter(({ format }) => format >= 2)
 

@@ -2,7 +2,7 @@
  * Records the stream fixture of the current code, or of one of `STREAM_RELEASES`. A second release
  * takes over from the first on another machine. The release script runs this program.
  *
- *   node dist/chaos-tests/upgrade/streams/make.js FILE [RELEASE [RELEASE]]
+ *   node chaos-tests/upgrade/streams/make.ts FILE [RELEASE [RELEASE]]
  */
 import assert from 'node:assert/strict'
 import { readFileSync, rmSync } from 'node:fs'
@@ -82,7 +82,7 @@ const [file, ...names] = process.argv.slice(2)
 const releases = names.flatMap((name) => STREAM_RELEASES.filter((one) => one.name === name))
 if (file === undefined || releases.length < names.length || names.length > 2) {
   const all = STREAM_RELEASES.map(({ name }) => name).join('|')
-  process.stderr.write(`usage: node dist/chaos-tests/upgrade/streams/make.js FILE [${all}]...\n`)
+  process.stderr.write(`usage: node chaos-tests/upgrade/streams/make.ts FILE [${all}]...\n`)
   process.exit(2)
 }
 const [first = current, last = first] = await Promise.all(

@@ -52,7 +52,7 @@ describe('cli/commands/security/certs', () => {
   })
 
   it('signs with a CA that OpenSSL created', () => {
-    const url = new URL('../../../../cli/deploy/init/testdata/script-ca.json', import.meta.url)
+    const url = new URL('../../deploy/init/testdata/script-ca.json', import.meta.url)
     const files: Record<string, string> = JSON.parse(readFileSync(url, 'utf8'))
     for (const name of ['ca.key', 'ca.pem']) writeFileSync(join(directory, name), files[name]!)
     certs('node', '2')

@@ -2,10 +2,13 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { ensureBuilt } from '../../../base/testing/build.ts'
 import { skip } from '../../../base/testing/skip.ts'
 import { startCluster } from '../../../testing/start-cluster.ts'
 
-const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
+ensureBuilt()
+
+const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const FILL = 'node cli/bin.cjs produce notes text --key k -b $BROKERS'
 const ALTER = 'node cli/bin.cjs topic alter notes --config cleanup.policy=compact -b $BROKERS'
 

@@ -22,7 +22,7 @@ import { nodeCertificates } from '../../../node/peers/ssl.ts'
 import { initCluster } from './init.ts'
 
 const THREE = ['1=10.0.0.1', '2=10.0.0.2', '3=10.0.0.3']
-const SCRIPT_FILES = new URL('../../../../cli/deploy/init/testdata/script-ca.json', import.meta.url)
+const SCRIPT_FILES = new URL('testdata/script-ca.json', import.meta.url)
 
 describe('cli/deploy/init', () => {
   let dir: string

@@ -2,10 +2,13 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
+import { ensureBuilt } from '../../../base/testing/build.ts'
+
+ensureBuilt()
 
 /** The program runs in the package's folder, where this name resolves by self-reference. */
 const LIBRARY = 'odradek/queue'
-const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
+const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 
 export function startMailWorker(brokers: readonly string[], reason: string) {
   const program = `

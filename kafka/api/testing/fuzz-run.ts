@@ -1,6 +1,6 @@
 /**
  * Runs the fuzzer for a long time:
- * node dist/kafka/api/testing/fuzz-run.js [--minutes 10] [--seed text]
+ * node kafka/api/testing/fuzz-run.ts [--minutes 10] [--seed text]
  * Exits with 1 if a request is mishandled or takes over a second of CPU time, or if memory grows.
  */
 

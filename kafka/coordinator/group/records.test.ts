@@ -21,7 +21,7 @@ interface Golden {
   readonly framed: string
 }
 
-const path = '../../../../kafka/coordinator/testdata/group-coordinator.jsonl'
+const path = '../testdata/group-coordinator.jsonl'
 const golden = readFileSync(new URL(path, import.meta.url), 'utf8')
   .trim()
   .split('\n')

@@ -12,7 +12,7 @@ interface Golden {
   readonly framed: string
 }
 
-const path = '../../../../kafka/coordinator/testdata/transaction-coordinator.jsonl'
+const path = '../testdata/transaction-coordinator.jsonl'
 const golden = readFileSync(new URL(path, import.meta.url), 'utf8')
   .trim()
   .split('\n')

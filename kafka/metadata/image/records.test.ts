@@ -18,7 +18,7 @@ interface Golden {
 }
 
 const golden = (name: string): Golden[] =>
-  readFileSync(new URL(`../../../../kafka/metadata/testdata/${name}`, import.meta.url), 'utf8')
+  readFileSync(new URL(`../testdata/${name}`, import.meta.url), 'utf8')
     .trim()
     .split('\n')
     .map((line) => JSON.parse(line) as Golden)

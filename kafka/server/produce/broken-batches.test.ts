@@ -33,7 +33,7 @@ interface Broken {
 }
 
 const broken = readFileSync(
-  new URL('../../../../base/wire/testdata/batches/broken.jsonl', import.meta.url),
+  new URL('../../../base/wire/testdata/batches/broken.jsonl', import.meta.url),
   'utf8',
 )
   .trim()

@@ -180,7 +180,7 @@ function startWorker(): Worker {
   const bundled = (import.meta as { keepAliveThread?: string }).keepAliveThread
   if (bundled === undefined) {
     // webpack would look for the file if its name were an argument of `new URL`.
-    return new Worker(requireFrom(import.meta.url).resolve('./thread.js'), { execArgv })
+    return new Worker(requireFrom(import.meta.url).resolve('./thread.ts'), { execArgv })
   }
   const source = brotliDecompressSync(Buffer.from(bundled, 'base64')).toString()
   return new Worker(source, { execArgv, eval: true })

@@ -18,7 +18,7 @@ function fixture() {
 
 describe('storage/log/integrity', () => {
   it('is documented with the same table', () => {
-    const page = new URL('../../../../docs/internals/replica-integrity.md', import.meta.url)
+    const page = new URL('../../../docs/internals/replica-integrity.md', import.meta.url)
     const row = /^\| `([a-z-]+)` \| `([a-z-]+)` \| `([a-z-]+)` \| (\w+) \|/gm
     assert.deepEqual(
       [...readFileSync(page, 'utf8').matchAll(row)].map((match) => match.slice(1)),

@@ -1,5 +1,5 @@
 /**
- * Runs the model test of one log with many seeds: `node dist/storage/log/testing/model-run.js
+ * Runs the model test of one log with many seeds: `node storage/log/testing/model-run.ts
  * --seeds 10000
  * --from 0`. With `--store` it tests a whole store. Prints each failing seed, and with `--trace`
  * the end of its history.

@@ -105,7 +105,7 @@ class ChurnRun {
   }
 
   async #churn(workload: Workload): Promise<void> {
-    const program = fileURLToPath(new URL('./generator.js', import.meta.url))
+    const program = fileURLToPath(new URL('./generator.ts', import.meta.url))
     const generator = fork(program, [this.#group.bootstrap, JSON.stringify(workload)])
     this.#generator = generator
     this.#service.measure()

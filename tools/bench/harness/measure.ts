@@ -101,7 +101,7 @@ export interface Run extends LoadResult {
 const LOAD_LIMIT_MS = 180_000
 
 export async function runLoadProcess(job: LoadJob, pids: readonly number[]): Promise<Run> {
-  const child = fork(fileURLToPath(new URL('../clients/load.js', import.meta.url)), {
+  const child = fork(fileURLToPath(new URL('../clients/load.ts', import.meta.url)), {
     execArgv: ['--max-semi-space-size=16'],
   })
   const timer = setTimeout(() => child.kill('SIGKILL'), LOAD_LIMIT_MS)

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Results } from './benchmark.ts'
 
-const PROBE = fileURLToPath(new URL('./step-probe.cjs', import.meta.url))
+const PROBE = fileURLToPath(new URL('./step-probe.cts', import.meta.url))
 const LONG_STEP_MS = 5
 
 const fileOf = (directory: string): string => join(directory, 'steps.txt')

@@ -71,7 +71,7 @@ export async function controlBenchmark({ target, isShort }: BenchmarkContext): P
   const directories = ports.map(() => temporaryDirectory('control'))
   const children = directories.map((directory, at) => {
     const ownFirst = [...ports.slice(at), ...ports.slice(0, at)].map(String)
-    return fork(new URL('./bare-node.js', import.meta.url), [join(directory, 'log'), ...ownFirst], {
+    return fork(new URL('./bare-node.ts', import.meta.url), [join(directory, 'log'), ...ownFirst], {
       execPath: node,
       env: { ...process.env, ...stepEnvironmentOf(directory) },
     })

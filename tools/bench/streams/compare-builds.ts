@@ -2,8 +2,8 @@
  * Compares the CPU time of the libraries with that of another build, such as the last release.
  * The builds take turns, so that a change in the machine's speed affects both.
  *
- *     node dist/tools/bench/streams/compare-builds.js DIRECTORY [--runs N] [--cases json,fill]
- *     node dist/tools/bench/streams/compare-builds.js --short
+ *     node tools/bench/streams/compare-builds.ts DIRECTORY [--runs N] [--cases json,fill]
+ *     node tools/bench/streams/compare-builds.ts --short
  *
  * The cases q0 to q22 are the Nexmark queries, which run only if they are named.
  * DIRECTORY is a checkout in which `npm run build` has run. A ratio above 1 means that this build
@@ -12,10 +12,10 @@
  */
 
 import { execFile } from 'node:child_process'
-import { existsSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs, promisify } from 'node:util'
+import { moduleIn } from '../../rig/checkouts.ts'
 import { startServer } from '../../rig/processes.ts'
 import type { LibraryWork } from '../clients/library-work.ts'
 import { spread } from '../harness/measure.ts'
@@ -33,25 +33,22 @@ interface Case {
   measure(root: string): Promise<number>
 }
 
-const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
+const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const RATIO_MIN = 0.9
 const KEYS = 1_000_000
 const NEXMARK_SECONDS = 6
-const LIBRARY_WORK = fileURLToPath(new URL('../clients/library-work.js', import.meta.url))
+const LIBRARY_WORK = fileURLToPath(new URL('../clients/library-work.ts', import.meta.url))
 /** Import by package name, as an application would. */
 const PACKAGE = 'odradek/streams'
-/** A small module of every build. It starts Node's loader, as an application's own code would. */
-const FIRST_MODULE = './dist/base/assert.js'
+/** The first import starts Node's loader, as an application's own code would. */
 const IMPORT = `
-  await import('${FIRST_MODULE}')
+  await import('./package.json', { with: { type: 'json' } })
   const before = process.cpuUsage()
   await import('${PACKAGE}')
   const { user, system } = process.cpuUsage(before)
   console.log((user + system) / 1000)`
 
-/** Release 0.2.0 has its benchmarks in a top-level folder. */
-const programIn = (root: string, name: string) =>
-  join(root, 'dist', existsSync(join(root, 'bench')) ? 'bench' : 'tools/bench', 'streams', name)
+const programIn = (root: string, name: string) => moduleIn(root, `tools/bench/streams/${name}`)
 
 async function outputOf(root: string, args: readonly string[]) {
   return JSON.parse((await promisify(execFile)(process.execPath, args, { cwd: root })).stdout)
@@ -59,7 +56,7 @@ async function outputOf(root: string, args: readonly string[]) {
 
 function driverCase(work: string): Case {
   const measure = async (root: string) => {
-    const results = await outputOf(root, [programIn(root, 'streams-driver-work.js'), work])
+    const results = await outputOf(root, [programIn(root, 'streams-driver-work'), work])
     return 1e6 / results[`${work} records/CPU-s`]
   }
   return { unit: 'µs/record', repeats: 1, measure }
@@ -67,7 +64,7 @@ function driverCase(work: string): Case {
 
 function nexmarkCase(query: Query): Case {
   const measure = async (root: string) => {
-    const command = [process.execPath, programIn(root, 'nexmark-work.js')]
+    const command = [process.execPath, programIn(root, 'nexmark-work')]
     const results = await measureNexmark(command, query, NEXMARK_SECONDS)
     return 1e6 / Number(results['records/CPU-s'])
   }
@@ -102,7 +99,7 @@ const CASES: Readonly<Record<string, Case>> = {
   fill: {
     unit: 's',
     repeats: 1,
-    measure: (root) => fillCpuSeconds(programIn(root, 'streams-program.js'), KEYS),
+    measure: (root) => fillCpuSeconds(programIn(root, 'streams-program'), KEYS),
   },
   send: libraryCase('send'),
   consume: libraryCase('consume'),
@@ -131,7 +128,7 @@ const names = values.cases?.split(',') ?? Object.keys(CASES).filter((name) => !(
 const isValid = Number.isInteger(runs) && runs > 0 && names.every((n) => Object.hasOwn(CASES, n))
 if (positionals.length !== (values.short ? 0 : 1) || !isValid) {
   const cases = Object.keys(CASES).join(',')
-  process.stderr.write(`Usage: compare-builds.js DIRECTORY [--runs N] [--cases ${cases}]\n`)
+  process.stderr.write(`Usage: compare-builds.ts DIRECTORY [--runs N] [--cases ${cases}]\n`)
   process.exit(2)
 }
 

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import type { Readable } from 'node:stream'
+import { built } from '../../../base/testing/build.ts'
 import type * as Client from '../../../libraries/client/client.ts'
 import { startServer } from '../../rig/processes.ts'
 import { preparePlatformatic } from '../../rig/toolchains.ts'
@@ -10,7 +11,7 @@ import type { Rows } from './rows.ts'
 
 /** The published bundle, whose heartbeat thread starts faster than that of the modules. */
 const { connect, string, topic }: typeof Client = createRequire(import.meta.url)(
-  '../../../libraries/client.js',
+  built('libraries/client.js'),
 )
 
 /** The part of the peer's API that the rows use. It is not installed with the repository. */

@@ -6,7 +6,7 @@ import { startServer } from '../../rig/processes.ts'
 import { mustRun, prepareJava } from '../../rig/toolchains.ts'
 import type { Rows } from './rows.ts'
 
-const PROGRAM = join(import.meta.dirname, '../streams/counts-program.js')
+const PROGRAM = join(import.meta.dirname, '../streams/counts-program.ts')
 const SEND_RECORDS = 10_000
 /** Each partition has one of this many last keys. */
 const LAST_KEYS = 64

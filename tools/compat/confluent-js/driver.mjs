@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { createRequire } from 'node:module'
-import { until } from '../../../dist/base/testing/until.js'
+import { until } from '../../../base/testing/until.ts'
 import {
   check,
   driverSettings,
   expectError,
   REPLICAS,
-} from '../../../dist/tools/compat/driver.js'
+} from '../../../tools/compat/driver.ts'
 
 const LIMIT_MS = 30_000
 const { KafkaJS } = createRequire(import.meta.url)(process.argv[2])

@@ -16,7 +16,7 @@ import { type NewTopic, type Side, versionsOf } from './side.ts'
 import { NO_SUCH_ID } from './topics.ts'
 
 const BROKEN = fileURLToPath(
-  new URL('../../../../base/wire/testdata/batches/broken.jsonl', import.meta.url),
+  new URL('../../../base/wire/testdata/batches/broken.jsonl', import.meta.url),
 )
 const LIMIT = { timeoutMs: 10_000 }
 const LONG_AGO_MS = 1_700_000_000_000

@@ -1,6 +1,6 @@
 /**
  * Generates Google's well-known `.proto` files from the Python packages that the tests install. Run
- * `node dist/tools/compat/registry/well-known.js` after updating those packages.
+ * `node tools/compat/registry/well-known.ts` after updating those packages.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

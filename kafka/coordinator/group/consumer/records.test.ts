@@ -8,7 +8,7 @@ interface Golden {
   readonly framed: string
 }
 
-const path = '../../../../../kafka/coordinator/testdata/consumer-groups.jsonl'
+const path = '../../testdata/consumer-groups.jsonl'
 const golden = readFileSync(new URL(path, import.meta.url), 'utf8')
   .trim()
   .split('\n')

@@ -10,7 +10,7 @@ import { BUGS } from './bugs.ts'
 import { MARKER, mutate, never, OutOfDate, rewrite } from './mutations.ts'
 import { storedPlans } from './stored-plans.ts'
 
-const compiled = (file: string) => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8')
+const sourceOf = (file: string) => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8')
 const wordsOf = (text: string) => new Set(text.match(/#?[a-z]\w*/gi))
 
 /** Names that a mutation may introduce although its module does not use them. */
@@ -23,7 +23,7 @@ const NEW_NAMES = new Set(
 describe('chaos-tests/sim/bugs', () => {
   it('applies each bug to its marked statement, and the result is valid code', () => {
     for (const { id, file, mutation } of BUGS) {
-      transformSync(mutate(compiled(file), id, mutation))
+      transformSync(mutate(sourceOf(file), id, mutation), { loader: 'ts' })
     }
   })
 
@@ -31,8 +31,8 @@ describe('chaos-tests/sim/bugs', () => {
   // the bug would wrongly be reported as found.
   it('introduces no names that the module lacks', () => {
     const unknown = BUGS.flatMap(({ id, file, mutation, namesFrom = file }) => {
-      const known = wordsOf(compiled(file) + compiled(namesFrom))
-      return [...wordsOf(mutate(compiled(file), id, mutation))]
+      const known = wordsOf(sourceOf(file) + sourceOf(namesFrom))
+      return [...wordsOf(mutate(sourceOf(file), id, mutation))]
         .filter((word) => !known.has(word) && !NEW_NAMES.has(word))
         .map((word) => `${id}: ${word}`)
     })
@@ -41,7 +41,7 @@ describe('chaos-tests/sim/bugs', () => {
 
   it('has a bug for each marker in the mutated modules', () => {
     const marked = [...new Set(BUGS.map(({ file }) => file))].flatMap((file) =>
-      [...compiled(file).matchAll(MARKER)].flatMap((match) => match[1]!.split(', ')),
+      [...sourceOf(file).matchAll(MARKER)].flatMap((match) => match[1]!.split(', ')),
     )
     assert.deepEqual(marked.sort(), BUGS.map(({ id }) => id).sort())
   })
@@ -56,9 +56,9 @@ describe('chaos-tests/sim/bugs', () => {
   })
 
   it('is not affected by renaming, and reports a statement of another shape', () => {
-    const code = (name: string) => `// Mutation test: a\nif (f(${name}) < 2)\n  return 1;\n`
+    const code = (name: string) => `// Mutation test: a\nif (f(${name}) < 2)\n  return 1\n`
     for (const name of ['end', 'this.#logEnd']) {
-      assert.equal(mutate(code(name), 'a', never), '// Mutation test: a\nif (false)\n  return 1;\n')
+      assert.equal(mutate(code(name), 'a', never), '// Mutation test: a\nif (false)\n  return 1\n')
       assert.ok(mutate(code(name), 'a', rewrite('@(@) <', '$2 <')).includes(`if (${name} < 2)`))
     }
     assert.throws(() => mutate(code('end'), 'a', rewrite('@ > @', '$1')), OutOfDate)
