@@ -9,6 +9,7 @@ import {
   NOT_ENOUGH_REPLICAS,
   NOT_LEADER_OR_FOLLOWER,
 } from '../../../base/wire/errors.ts'
+import type { ProduceResponse } from '../../../base/wire/messages/00-produce.ts'
 import { produce } from '../../api/00-produce.ts'
 import { Fixture } from '../testing/fixture.ts'
 import { FirstBatches, GIVEN_UP_MS, OVERTAKES_SINCE, WAITING_MAX } from './first-batches.ts'
@@ -32,9 +33,8 @@ async function unknownProducer(version: number) {
   }
   const response = () => {
     fixture.clock.endTurn()
-    const { body } = client.answer(produce as never, version) as { body: never }
-    const [{ partitionResponses }] = body['responses']
-    return (partitionResponses as { errorCode: number }[])[0]!.errorCode
+    const body = client.answer(produce as never, version).body as ProduceResponse
+    return body.responses![0]!.partitionResponses[0]!.errorCode
   }
   const send = (baseSequence: number, index = 0, producerId = PRODUCER) => {
     request(baseSequence, index, producerId)

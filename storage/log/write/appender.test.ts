@@ -15,7 +15,6 @@ import {
   CORRUPT_MESSAGE,
   INVALID_PRODUCER_EPOCH,
   KAFKA_STORAGE_ERROR,
-  NOT_LEADER_OR_FOLLOWER,
   OUT_OF_ORDER_SEQUENCE_NUMBER,
 } from '../../../base/wire/errors.ts'
 import type { LogConfig } from '../config.ts'
@@ -66,14 +65,13 @@ describe('storage/log/write/appender', () => {
 
   it('appends the batches of an idempotent producer once and in order', async () => {
     const fixture = await LogFixture.of('')
-    const results = [1, 0, 1, 0, 3, 2].map((baseSequence) => {
+    const results = [0, 1, 0, 3, 2].map((baseSequence) => {
       const { error, firstOffset } = fixture.append(
         fixture.batch(`${baseSequence}`, { ...PRODUCER, baseSequence }),
       )
       return error === 0 ? `offset ${firstOffset}` : error
     })
     assert.deepEqual(results, [
-      NOT_LEADER_OR_FOLLOWER,
       'offset 0',
       'offset 1',
       'offset 0',

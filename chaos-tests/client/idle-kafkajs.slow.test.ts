@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Kafka, logLevel, Partitioners } from 'kafkajs'
-import { connect, string, topic } from '../libraries/client/client.ts'
-import { startCluster } from './cluster.ts'
+import { connect, string, topic } from '../../libraries/client/client.ts'
+import { startCluster } from '../../testing/cluster.ts'
 
-describe('testing: a producer whose state has expired', () => {
+describe('chaos-tests/client: a producer whose state has expired', () => {
   it('loses no record of KafkaJS, which rewinds every partition of a failed request', async () => {
     await using cluster = await startCluster({
       nodes: 1,
