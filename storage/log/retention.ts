@@ -12,6 +12,15 @@ export interface SegmentFacts {
 /** `compaction` means that several segments were merged into one. */
 export type DeletionReason = 'time' | 'size' | 'start_offset' | 'compaction'
 
+/** Clocks that are right differ by far less. */
+const SKEW_MAX_MS = 3_600_000
+
+/**
+ * Whether a time can only have come from a wrong clock. That may also be the present one, so such a
+ * time is never overwritten (decision 59).
+ */
+export const isFuture = (timeMs: number, nowMs: number): boolean => timeMs - nowMs > SKEW_MAX_MS
+
 /** Whether the oldest records have expired, if `remainingBytes` would be left without them. */
 export function isExpired(
   { isDeleted, retentionMs, retentionBytes }: LogConfig,

@@ -8,7 +8,7 @@
 import type { Clock } from '../../base/clock.ts'
 import { isDamage, isObjectError } from '../../base/object-store.ts'
 import { Lock, type Slots } from '../log/concurrency.ts'
-import { isExpired, type RetentionHold, releasedCount } from '../log/retention.ts'
+import { isExpired, isFuture, type RetentionHold, releasedCount } from '../log/retention.ts'
 import { NO_APPEND_TIME } from '../log/state/append-times.ts'
 import { continues, earliestOffsetOf } from './agreement.ts'
 import {
@@ -17,6 +17,7 @@ import {
   historyOf,
   parseName,
   retentionTimeOf,
+  type Span,
   type StoredRange,
   type TierPointer,
   tierDirectory,
@@ -156,6 +157,13 @@ export class Tiering {
     }
   }
 
+  /** An object that a wrong clock has dated in the future expires with the next one. */
+  #isMisdated({ appendedMs = 0, maxTimestampMs }: Span): boolean {
+    const nowMs = this.#deps.expiryTimeMs()
+    const timeMs = Math.max(appendedMs, maxTimestampMs - this.term.log.config.timestampAfterMaxMs)
+    return nowMs !== undefined && isFuture(timeMs, nowMs)
+  }
+
   /** Whether the oldest object has expired, and is kept for unfinished jobs. */
   #isHeld(range: StoredRange): boolean {
     const heldOffset = this.#hold?.offset ?? Number.POSITIVE_INFINITY
@@ -232,15 +240,19 @@ export class Tiering {
     let earliestOffset = earliestOffsetOf(pointer, term.log)
     let goneBytes = 0
     const expired: { nextOffset: number; sizeBytes: number }[] = []
+    let count = 0
     // This reads the manifest, so nothing is uploaded that could not be added to it.
     for await (const object of stored.objects()) {
-      if (object.endOffset > earliestOffset && !expires(object, goneBytes)) break
+      const isGone = object.endOffset <= earliestOffset || expires(object, goneBytes)
+      if (!isGone && !this.#isMisdated(object)) break
       expired.push({ nextOffset: object.endOffset, sizeBytes: object.sizeBytes })
       goneBytes += object.sizeBytes
+      if (isGone) count = expired.length
     }
+    expired.length = count
     this.#measuredAtMs = this.#deps.clock.monotonicMs()
     const hold = this.#hold
-    const count = hold ? releasedCount(expired, hold, earliestOffset) : expired.length
+    if (hold) count = releasedCount(expired, hold, earliestOffset)
     earliestOffset = Math.max(earliestOffset, expired[count - 1]?.nextOffset ?? 0)
     const object = isWanted ? await this.#upload(writer, range.endOffset) : undefined
     const trimmed = upTo === undefined ? undefined : stored.trimFirst(earliestOffset, writer)

@@ -87,6 +87,48 @@ describe('chaos-tests/sim: clocks', () => {
     },
   )
 
+  for (const timestamps of ['CreateTime', 'LogAppendTime']) {
+    for (const sequel of ['nothing', 'records', 'a restart']) {
+      const play = async (all: Operated) => {
+        const { sim } = all.cluster
+        await all.make('orders', [1])
+        await all.write('orders', 5)
+        all.node(1).host.setClock(12 * MONTH_MS)
+        await sim.runFor(2000)
+        const values = await all.write('orders', 5)
+        await sim.runFor(10_000)
+        all.node(1).host.setClock(0)
+        await sim.runFor(5000)
+        if (sequel === 'records') values.push(...(await all.write('orders', 5)))
+        if (sequel === 'a restart') {
+          all.kill(1)
+          await all.start(1)
+        }
+        await sim.runFor(20_000)
+        assert.deepEqual((await all.read('orders')).slice(-values.length), values)
+        await sim.runFor(70_000)
+        assert.deepEqual(await all.read('orders'), [])
+      }
+      const name = `records expire after the clock was a year ahead (${timestamps}, ${sequel})`
+      scenario(name, 1, play, { 'log.message.timestamp.type': timestamps })
+    }
+  }
+
+  scenario('records survive when the clock of the only node was a year behind', 1, async (all) => {
+    await all.make('orders', [1])
+    const values = await all.write('orders', 5)
+    await all.cluster.sim.runFor(5000)
+    all.node(1).host.setClock(-12 * MONTH_MS)
+    await all.cluster.sim.runFor(12_000)
+    all.node(1).host.setClock(0)
+    await all.cluster.sim.runFor(5000)
+    assert.deepEqual(await all.read('orders'), values)
+    // Expiry takes the correction for a jump, and accepts it only after a day.
+    const { member, partitions } = all.node(1).running!
+    const acceptedMs = member.mesh.time.medianMs()
+    assert.equal(partitions.find('orders', 0)!.log.retention.expiredOffset(acceptedMs, 'total'), 0)
+  })
+
   scenario(
     'the wait after a clock jump continues through a restart',
     1,

@@ -362,6 +362,24 @@ describe('chaos-tests/sim/scenarios/tier', () => {
       await tiered.expectTiered()
     }))
 
+  it('expires an object that was dated while all clocks were a year ahead', () =>
+    Tiered.play('clocks', async (tiered) => {
+      const { all } = tiered
+      for (const aheadMs of [365 * 86_400_000, 0]) {
+        for (const id of [1, 2, 3]) all.node(id).host.setClock(aheadMs)
+        await all.runFor(2000)
+        await tiered.write(5)
+        if (aheadMs > 0) await all.runFor(3000)
+      }
+      await tiered.untilOnlyTiered()
+      await tiered.expectReadable()
+      await tiered.alter({ 'retention.ms': '5000' })
+      await all.runFor(6000)
+      await tiered.write(5)
+      await all.runFor(3000)
+      assert.equal(await tiered.offsetAt(-2), 10)
+    }))
+
   it('applies retention.bytes to the tier, and counts a record that is also local once', () =>
     Tiered.play('size', async (tiered) => {
       const { all } = tiered

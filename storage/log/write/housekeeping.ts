@@ -10,7 +10,7 @@
 import { assert } from '../../../base/assert.ts'
 import { isShortage } from '../../../base/errors.ts'
 import { allOf } from '../concurrency.ts'
-import { type DeletionReason, type RetentionHold, rollAfterMs } from '../retention.ts'
+import { type DeletionReason, isFuture, type RetentionHold, rollAfterMs } from '../retention.ts'
 import type { Segment } from '../segment/segment.ts'
 import { INDEX_SUFFIXES } from '../segment/segment-indexes.ts'
 import { ignoreStorageError } from '../shortage.ts'
@@ -224,11 +224,19 @@ export class Housekeeping {
   #rollIfOld(nowMs: number): void {
     const { active, config, topic } = this.#state
     if (active.isEmpty || this.#state.postponesRoll(nowMs)) return
-    const isFuture = config.tier !== undefined && active.firstTimestampMs > nowMs
-    const hasTime = active.firstTimestampMs >= 0 && !isFuture
+    const isAhead = config.tier !== undefined && active.firstTimestampMs > nowMs
+    const hasTime = active.firstTimestampMs >= 0 && !isAhead
     const firstMs = hasTime ? active.firstTimestampMs : active.createdMs
     const isOld = nowMs - firstMs > rollAfterMs(config, topic, active.baseOffset)
-    if (isOld || active.hasGaps) this.#writer.appender.roll()
+    if (isOld || active.hasGaps || this.#isMisdated()) this.#writer.appender.roll()
+  }
+
+  /** Whether a clock that was ahead has dated the active segment, which would then never be old. */
+  #isMisdated(): boolean {
+    const { active, appendTimes, config, offsets, shared, deps } = this.#state
+    const nowMs = (shared.appendClock ?? deps.clock).nowMs()
+    const firstMs = active.firstTimestampMs - config.timestampAfterMaxMs
+    return isFuture(firstMs, nowMs) || isFuture(appendTimes.at(offsets.end - 1) ?? 0, nowMs)
   }
 
   /** Deletes the segments that retention has expired. Rejects with StorageError. */

@@ -7,6 +7,7 @@ import type { CleanableSegment } from '../compaction/cleaner.ts'
 import {
   type DeletionReason,
   expiredSegments,
+  isFuture,
   type RetentionHold,
   releasedCount,
 } from '../retention.ts'
@@ -140,9 +141,27 @@ export class RetentionPolicy {
     return scope === 'local' ? Math.min(maxTimestampMs, modifiedMs()) : maxTimestampMs
   }
 
+  /**
+   * Like `#timeOf`, but a time in the future is lowered to the first later one that is not. It
+   * would otherwise keep this segment and all after it.
+   */
+  #timeAt(segment: Segment, scope: Scope, nowMs: number): number {
+    const { appendTimes, active, config } = this.#state
+    const timeMs = this.#timeOf(segment, scope)
+    if (!isFuture(timeMs, nowMs)) return timeMs
+    const marks = appendTimes.between(segment.baseOffset, segment.nextOffset)
+    const isMisdated =
+      marks.some((mark) => isFuture(mark.timeMs, nowMs)) ||
+      isFuture(segment.maxTimestampMs - config.timestampAfterMaxMs, nowMs)
+    if (!isMisdated) return timeMs
+    const laterMs = appendTimes.between(segment.nextOffset - 1).map((mark) => mark.timeMs)
+    if (active.isEmpty) laterMs.push(active.modifiedMs())
+    return laterMs.find((one) => one !== NO_APPEND_TIME && !isFuture(one, nowMs)) ?? timeMs
+  }
+
   #expired(nowMs: number, scope: Scope, upTo: number, keptOffset?: number): DeletionReason[] {
     const { config, offsets } = this.#state
-    const timeOf = (segment: Segment): number => this.#timeOf(segment, scope)
+    const timeOf = (segment: Segment): number => this.#timeAt(segment, scope, nowMs)
     const limits = { nowMs, highWatermark: upTo, logStartOffset: offsets.start, timeOf }
     const applied = scope === 'local' ? { ...config, ...config.tier } : config
     // The tier has what the local log drops, and a restore may be waiting for the space.
