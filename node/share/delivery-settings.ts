@@ -1,5 +1,11 @@
 /** Reads the delivery settings of share groups, and caches them until the metadata changes. */
-import { SHARE_TOPICS, shareTopicsOf } from '../../base/wire/queue/share-topics.ts'
+import {
+  SHARE_TOPICS,
+  shareTopicsOf,
+  topicOverridesOf,
+} from '../../base/wire/queue/share-topics.ts'
+import { DELIVERY_LIMIT } from '../../kafka/config/group-values.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
 import { isQueue } from '../../kafka/config/topic-log-config.ts'
 import { resetDurationMs } from '../../kafka/config/validators.ts'
 import type { ClusterView } from '../../kafka/coordinator/group/cluster-view.ts'
@@ -13,6 +19,7 @@ const CACHED_MAX = 10_000
 export function cachedDeliverySettings(
   cluster: ClusterView,
   image: () => MetadataImage,
+  broker: () => Settings,
 ): (groupId: string, topic: string) => DeliverySettings {
   const cache = new Map<string, DeliverySettings>()
   let seen: Pick<MetadataImage, 'configs' | 'features'> | undefined
@@ -25,7 +32,7 @@ export function cachedDeliverySettings(
     const key = `${topic}/${groupId}`
     let settings = cache.get(key)
     if (settings === undefined) {
-      settings = deliverySettings(cluster, image(), groupId, topic)
+      settings = deliverySettings(cluster, image(), broker(), groupId, topic)
       cache.set(key, settings)
     }
     return settings
@@ -35,6 +42,7 @@ export function cachedDeliverySettings(
 function deliverySettings(
   cluster: ClusterView,
   image: MetadataImage,
+  broker: Settings,
   groupId: string,
   topic: string,
 ): DeliverySettings {
@@ -49,11 +57,22 @@ function deliverySettings(
   const isOfQueue =
     isQueue(overridesOf(image, RESOURCE.topic, topic)) &&
     (groupId === topic || declared.some((one) => one.topic === topic))
+  const deadLetterTopic = hasDeadLetters ? text('errors.deadletterqueue.topic.name') : ''
+  const spareDeliveries = number('share.spare.delivery.count')
+  const own = overridesOf(image, RESOURCE.group, groupId)
+  // The `attempts` of a queue's workers are explicit, but are not stored if they equal the default.
+  const hasLimit =
+    isOfQueue ||
+    spareDeliveries > 0 ||
+    own.has(DELIVERY_LIMIT) ||
+    topicOverridesOf(own.get(SHARE_TOPICS), topic).has(DELIVERY_LIMIT) ||
+    broker.isSet('group.share.delivery.count.limit')
   return {
     lockDurationMs: number('share.record.lock.duration.ms'),
     deliveryLimit: number('share.delivery.count.limit'),
+    keepsRetrying: !hasLimit && deadLetterTopic === '',
     groupDeliveryLimit: Number(cluster.groupSetting(groupId, 'share.delivery.count.limit')),
-    spareDeliveries: number('share.spare.delivery.count'),
+    spareDeliveries,
     inFlightMax: number('share.partition.max.record.locks'),
     isRenewalEnabled: isOn('share.renew.acknowledge.enable'),
     isolation: text('share.isolation.level') === 'read_committed' ? 'committed' : 'uncommitted',
@@ -68,7 +87,7 @@ function deliverySettings(
     isPaused: isOn('share.paused'),
     rateLimit: number('share.rate.limit.records'),
     rateIntervalMs: number('share.rate.limit.interval.ms'),
-    deadLetterTopic: hasDeadLetters ? text('errors.deadletterqueue.topic.name') : '',
+    deadLetterTopic,
     copiesDeadLetters: isOn('errors.deadletterqueue.copy.record.enable'),
   }
 }

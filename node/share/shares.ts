@@ -63,7 +63,7 @@ export class Shares {
       perform: (operation) => this.coordinator.perform(operation),
     })
     this.calls = calls
-    const settingsOf = cachedDeliverySettings(deps.cluster, image)
+    const settingsOf = cachedDeliverySettings(deps.cluster, image, settings)
     this.fetches = new ShareFetches({
       clock,
       turn,

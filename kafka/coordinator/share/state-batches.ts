@@ -133,7 +133,7 @@ export function truncateBatches(batches: readonly StateBatch[], endOffset: numbe
     .map((one) => ({ ...one, lastOffset: Math.min(one.lastOffset, endOffset - 1) }))
 }
 
-const DELIVERY_COUNT_MAX = 0x7fff
+export const DELIVERY_COUNT_MAX = 0x7fff
 
 function progressOf({ deliveryState, deliveryCount }: StateBatch): number {
   if (deliveryState === AVAILABLE) return deliveryCount

@@ -11,6 +11,8 @@ export interface KeyLimits {
 export interface DeliverySettings extends KeyLimits {
   readonly lockDurationMs: number
   readonly deliveryLimit: number
+  /** Whether a record that reaches the limit is retried with a backoff, instead of archived. */
+  readonly keepsRetrying: boolean
   /** The limit without the topic's entry in `share.topics`. */
   readonly groupDeliveryLimit: number
   /** The deliveries beyond the limit for a record that may have been interrupted by another. */
@@ -35,8 +37,15 @@ export interface DeliverySettings extends KeyLimits {
   readonly copiesDeadLetters: boolean
 }
 
+/** The first backoff of a record that has reached the delivery limit and is kept. */
+const LATE_BACKOFF_MS = 1000
+
 /** Returns how long a record waits after its `deliveryCount`th delivery has failed. */
 export function backoffMs(settings: DeliverySettings, deliveryCount: number): number {
-  const { retryBackoffMs: firstMs, retryBackoffMaxMs: maxMs } = settings
-  return Math.max(firstMs, Math.min(firstMs * 2 ** (deliveryCount - 1), maxMs))
+  const { retryBackoffMs, retryBackoffMaxMs, deliveryLimit, keepsRetrying } = settings
+  const doubled = (firstMs: number, times: number) =>
+    firstMs && Math.max(firstMs, Math.min(firstMs * 2 ** times, retryBackoffMaxMs))
+  const isLate = keepsRetrying && deliveryCount >= deliveryLimit
+  const lateMs = isLate ? doubled(LATE_BACKOFF_MS, deliveryCount - deliveryLimit) : 0
+  return Math.max(lateMs, doubled(retryBackoffMs, deliveryCount - 1))
 }

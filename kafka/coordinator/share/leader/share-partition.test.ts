@@ -165,6 +165,35 @@ describe('coordinator/share/share-partition', () => {
     assert.deepEqual(queue.take('b'), range(100, 109))
   })
 
+  it('keeps retrying through an outage of any length, with a backoff, until a rejection', () => {
+    const queue = new Queue('k', 1, { keepsRetrying: true })
+    const waits: number[] = []
+    for (let failures = 0; failures < 16; failures++) {
+      let waitedMs = 0
+      for (; queue.take().length === 0; waitedMs += 1000) {
+        assert.ok(waitedMs < 300_000, 'the record is delivered again')
+        queue.pass(1000)
+      }
+      waits.push(waitedMs / 1000)
+      if (failures % 2 === 0) queue.ack('release', [0])
+      else queue.partition.releaseAll('a', false)
+      queue.store()
+      if (failures % 3 === 0) queue.failOver()
+    }
+    assert.deepEqual(waits, [0, 0, 0, 0, 0, 1, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300])
+    // The stored delivery count has 16 bits.
+    for (let failures = 0; failures < 33_000; failures++) {
+      queue.pass(300_000)
+      queue.ack('release', queue.take())
+    }
+    queue.store()
+    queue.failOver()
+    queue.pass(300_000)
+    assert.deepEqual(queue.take(), [0])
+    queue.ack('reject', [0])
+    assert.equal(queue.partition.inFlight.startOffset, 1)
+  })
+
   it('gives up on an interrupted record only if it was processed alone', () => {
     const queue = new Queue('kk', 1, { deliveryLimit: 2, spareDeliveries: 3 })
     const { inFlight } = queue.partition

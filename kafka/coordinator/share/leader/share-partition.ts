@@ -24,6 +24,7 @@ import {
   ARCHIVED,
   ARCHIVING,
   AVAILABLE,
+  DELIVERY_COUNT_MAX,
   POSTPONED,
   REJECTED,
   RELEASED,
@@ -599,8 +600,10 @@ export class SharePartition {
   /** A delivery is interrupted if it ends without an acknowledgement. */
   #retry(range: Range, cause: number, isInterrupted: boolean, delayMs?: number): void {
     const { probe, clock } = this.#deps
-    const { spareDeliveries } = this.#settings
-    const deliveryLimit = this.#limitFor(this.#keepers.has(range.holder))
+    const { spareDeliveries, keepsRetrying } = this.#settings
+    const deliveryLimit = keepsRetrying
+      ? Number.POSITIVE_INFINITY
+      : this.#limitFor(this.#keepers.has(range.holder))
     const spare = isInterrupted && !this.#alone.has(range.firstOffset) ? spareDeliveries : 0
     if (cause === ABANDONED) probe.abandoned += sizeOf(range)
     if (range.deliveryCount >= deliveryLimit + spare) {
@@ -619,6 +622,7 @@ export class SharePartition {
     if (spare > 0 && cause === ABANDONED && range.deliveryCount === deliveryLimit - 1) {
       range.deliveryCount = deliveryLimit
     }
+    range.deliveryCount = Math.min(range.deliveryCount, DELIVERY_COUNT_MAX - 1)
     range.cause = cause
     this.#await(range, waitMs > 0 ? clock.nowMs() + waitMs : 0)
   }

@@ -18,6 +18,7 @@ const KEY = { groupId: 'g', topicId: 'AAAAAAAAAAAAAAAAAAAAAQ', partition: 0 }
 const DEFAULTS: DeliverySettings = {
   lockDurationMs: 30_000,
   deliveryLimit: 5,
+  keepsRetrying: false,
   groupDeliveryLimit: 0,
   spareDeliveries: 0,
   inFlightMax: 2000,
