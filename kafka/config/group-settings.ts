@@ -55,6 +55,11 @@ export const GROUP_SETTINGS: readonly Setting[] = [
     'The topic to which a share group writes the records that are rejected or reach the ' +
       'delivery limit. If it is empty, such records are only archived.',
   ),
+  text('expired.offset.reset', 'earliest', oneOf('earliest', 'none'), CLUSTER).is(
+    'The offset that a consumer gets if the records at its committed offset have been deleted: ' +
+      'the log start offset, or with `none` the committed one, so `auto.offset.reset` applies.',
+    { synonyms: ['group.expired.offset.reset'] },
+  ),
   long(MAX_WAIT, MAX_WAIT_DEFAULT_MS, atLeast(-1), CLUSTER).is(
     'How long records may wait for the group before a finding reports it, or -1 if neither ' +
       'their wait nor their deletion matters. It does not affect delivery or retention. ' +
@@ -68,7 +73,8 @@ export const GROUP_SETTINGS: readonly Setting[] = [
     'Where a share group starts in a partition for which it has no start offset yet.',
   ),
   int('share.delivery.count.limit', 5, atLeast(2), CLUSTER).is(
-    'The maximum number of times that a record is delivered before it is archived.',
+    'The maximum number of times that a record is delivered before it is archived. If it is not ' +
+      'set and the group has no dead-letter topic, further deliveries follow with a backoff.',
     { synonyms: ['group.share.delivery.count.limit'] },
   ),
   int('share.delivery.delay.ms', 0, atLeast(0), CLUSTER).is(

@@ -15,7 +15,7 @@ import { TokenSourceError } from '../../base/security/token-source.ts'
 import type { ApiSchema } from '../../base/wire/api-schema.ts'
 import { REBOOTSTRAP_REQUIRED, UNSUPPORTED_VERSION } from '../../base/wire/errors.ts'
 import { saslHandshake } from '../../base/wire/messages/17-sasl-handshake.ts'
-import { apiVersions } from '../../base/wire/messages/18-api-versions.ts'
+import { apiVersions, OWN_SOFTWARE } from '../../base/wire/messages/18-api-versions.ts'
 import { saslAuthenticate } from '../../base/wire/messages/36-sasl-authenticate.ts'
 import { Reader } from '../../base/wire/reader.ts'
 import { requestFrame } from '../../base/wire/request-frame.ts'
@@ -103,7 +103,7 @@ const LATE_MS = 100
 const KEPT_BYTES_MAX = 4 * 1024 * 1024
 /** The version of ApiVersions that can name the intended node. */
 const IDENTITY_SINCE = 5
-const SOFTWARE = { clientSoftwareName: 'odradek', clientSoftwareVersion: '0.8.0' }
+const SOFTWARE = { clientSoftwareName: OWN_SOFTWARE, clientSoftwareVersion: '0.8.0' }
 
 export class BrokerConnection implements ConnectionHandler {
   /** 'host:port', as it was dialled. */

@@ -6,6 +6,9 @@
 import { defineApiSchema } from '../api-schema.ts'
 import { array, bool, int16, int32, int64, nullableString, string, struct } from '../schema.ts'
 
+/** The `clientSoftwareName` of Odradek's client. */
+export const OWN_SOFTWARE = 'odradek'
+
 const request = struct({
   clientSoftwareName: string({ since: 3, ignorable: true, default: '' }),
   clientSoftwareVersion: string({ since: 3, ignorable: true, default: '' }),

@@ -1,8 +1,11 @@
 /** Broker settings for consumer groups and the group coordinator. */
 import { FIXED, int, long, type Setting, short, text } from '../definition.ts'
-import { atLeast } from '../validators.ts'
+import { atLeast, oneOf } from '../validators.ts'
 
 export const GROUPS_SETTINGS: readonly Setting[] = [
+  text('group.expired.offset.reset', 'earliest', oneOf('earliest', 'none'), FIXED).is(
+    'The default of the group setting `expired.offset.reset`.',
+  ),
   int('group.initial.rebalance.delay.ms', 3000, null, FIXED).is(
     'How long the first rebalance of an empty group waits for more members to join.',
   ),

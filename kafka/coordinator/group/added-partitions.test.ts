@@ -49,6 +49,7 @@ describe('partitions that are added to a topic', () => {
 
   it('start at their log start offset once their first records are deleted', async () => {
     const w = await world()
+    w.cluster.settings.set('expired.offset.reset', 'none')
     await w.complete(w.commit(0))
     grow(w, 3)
     w.logStartOffset = 40

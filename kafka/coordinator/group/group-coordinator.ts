@@ -63,6 +63,7 @@ import type {
   ListGroupsRequest,
   ListGroupsResponse,
 } from '../../../base/wire/messages/16-list-groups.ts'
+import { OWN_SOFTWARE } from '../../../base/wire/messages/18-api-versions.ts'
 import type {
   TxnOffsetCommitRequest,
   TxnOffsetCommitResponse,
@@ -113,7 +114,12 @@ import {
 import { GroupAdmission } from './group-sizes.ts'
 import type { EmptyOffsets, TopicPartition } from './group-starts.ts'
 import { Groups } from './groups.ts'
-import { type FetchedGroup, type LogStartOffsets, OffsetFetch } from './offset-fetch.ts'
+import {
+  EXPIRED_RESET,
+  type FetchedGroup,
+  type LogStartOffsets,
+  OffsetFetch,
+} from './offset-fetch.ts'
 import type { PartitionError } from './offset-rules.ts'
 import type { GroupPosition } from './offsets.ts'
 import { clientOf, type GroupOptions } from './options.ts'
@@ -511,11 +517,14 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
 
   /** The handler has put the groups in `groups` and resolved topic IDs to names. */
   async offsetFetch(
-    _context: RequestContext,
+    context: RequestContext,
     request: OffsetFetchRequest,
   ): Promise<OffsetFetchResponse> {
-    const { requireStable } = request
-    const responses = request.groups.map((group) => this.offsetsOf(group, requireStable))
+    // Our own client stops at deleted records, and only tools ask for all offsets (decision 58).
+    const checksForLoss = context.software?.name === OWN_SOFTWARE
+    const responses = request.groups.map((group) =>
+      this.offsetsOf(group, request.requireStable, !checksForLoss && group.topics !== null),
+    )
     const groups = await Promise.all(responses)
     return { topics: [], errorCode: NONE, groups }
   }
@@ -523,12 +532,14 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   async offsetsOf(
     group: OffsetFetchRequest['groups'][number],
     requireStable: boolean,
+    mayReset = false,
   ): Promise<FetchedGroup> {
     const { groupId } = group
     const reject = (errorCode: number): FetchedGroup => ({ groupId, topics: [], errorCode })
     const shard = this.#shardOf(groupId)
     if (shard === undefined) return reject(NOT_COORDINATOR)
     let fetch: OffsetFetch | undefined
+    let movesStored = false
     const fetched = await shard.read((groups) => {
       const error = groups.checkOffsetFetch(groupId, group.memberId, group.memberEpoch)
       if (error !== NONE) return reject(error)
@@ -547,12 +558,13 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
         return false
       }
       fetch = new OffsetFetch(groups.cluster, isUnstable, isAdded)
+      movesStored = mayReset && groups.cluster.groupSetting(groupId, EXPIRED_RESET) === 'earliest'
       const result = fetch.read(group, groups.committed(groupId))
       // The response does not wait for the leaders of these partitions.
       if (missing.length > 0) void groups.starts.measure(groupId, missing, this.#emptyOffsets)
       return result
     }, reject)
-    await fetch?.skipDeletedRecords(this.#logStartOffsets)
+    await fetch?.skipDeletedRecords(this.#logStartOffsets, movesStored)
     return fetched
   }
 

@@ -28,15 +28,23 @@ export type LogStartOffsets = (
   partitions: readonly { topic: string; partition: number }[],
 ) => Promise<readonly number[]>
 
+export const EXPIRED_RESET = 'expired.offset.reset'
+
 const BEGINNING = { offset: 0, leaderEpoch: -1, metadata: '', isDerived: true } as const
+
+interface Found {
+  readonly topic: string
+  readonly partition: number
+  readonly isDerived: boolean
+  readonly result: { committedOffset: number; committedLeaderEpoch: number }
+}
 
 /** The response for one group. */
 export class OffsetFetch {
   readonly #lookup: TopicLookup
   readonly #isUnstable: (topic: string, partition: number) => boolean
   readonly #isAdded: (topic: string, partition: number) => boolean
-  readonly #derived: { topic: string; partition: number; result: { committedOffset: number } }[] =
-    []
+  readonly #found: Found[] = []
 
   /** `isAdded` is called for each partition without an offset; see group-starts.ts. */
   constructor(
@@ -69,13 +77,23 @@ export class OffsetFetch {
   }
 
   /**
-   * Moves the derived offsets in the response to the log start offsets. A consumer that fetched
-   * below them would apply `auto.offset.reset`, and could skip the records that remain.
+   * Raises the derived offsets in the response to the log start offsets, and with `movesStored` the
+   * committed ones too. A consumer that fetched below them would apply `auto.offset.reset`, and
+   * could skip the records that remain.
    */
-  async skipDeletedRecords(logStartOffsets: LogStartOffsets): Promise<void> {
-    if (this.#derived.length === 0) return
-    const offsets = await logStartOffsets(this.#derived)
-    for (const [at, { result }] of this.#derived.entries()) result.committedOffset = offsets[at]!
+  async skipDeletedRecords(logStartOffsets: LogStartOffsets, movesStored: boolean): Promise<void> {
+    // KafkaJS commits negative offsets, which stand for the beginning and the end.
+    const movable = this.#found.filter(
+      ({ isDerived, result }) => isDerived || (movesStored && result.committedOffset >= 0),
+    )
+    if (movable.length === 0) return
+    const offsets = await logStartOffsets(movable)
+    for (const [at, { result }] of movable.entries()) {
+      if (offsets[at]! <= result.committedOffset) continue
+      result.committedOffset = offsets[at]!
+      // The consumer would take an offset past the end of its epoch for a truncation.
+      result.committedLeaderEpoch = -1
+    }
   }
 
   #all(offsets: GroupPositions): FetchedTopic[] {
@@ -103,7 +121,7 @@ export class OffsetFetch {
       metadata: position.metadata,
       errorCode: NONE,
     }
-    if (position.isDerived) this.#derived.push({ topic, partition, result })
+    this.#found.push({ topic, partition, isDerived: position.isDerived === true, result })
     return result
   }
 }

@@ -13,6 +13,7 @@ export class MemoryCluster implements ClusterView {
     ['consumer.assignment.interval.ms', '0'],
     ['consumer.heartbeat.interval.ms', '5000'],
     ['consumer.session.timeout.ms', '45000'],
+    ['expired.offset.reset', 'earliest'],
   ])
 
   topic(name: string): TopicInfo | undefined {
