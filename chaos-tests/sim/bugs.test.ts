@@ -1,13 +1,13 @@
 /**
- * Checks that each deliberate bug can still be applied to the product's code. `npm run chaos:bugs`
+ * Checks that each deliberate bug can still be applied to the product's code. `mutate.ts`
  * checks that the tests find the bugs.
  */
 
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { transformSync } from 'esbuild'
 import { BUGS } from './bugs.ts'
-import { MARKER, mutate, never, OutOfDate, rewrite } from './mutations.ts'
+import { type Bug, MARKER, mutate, never, OutOfDate, rewrite } from './mutations.ts'
 import { storedPlans } from './stored-plans.ts'
 
 const sourceOf = (file: string) => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8')
@@ -44,6 +44,20 @@ describe('chaos-tests/sim/bugs', () => {
       [...sourceOf(file).matchAll(MARKER)].flatMap((match) => match[1]!.split(', ')),
     )
     assert.deepEqual(marked.sort(), BUGS.map(({ id }) => id).sort())
+  })
+
+  it('has a test or a stored plan for each bug', () => {
+    const planned = new Set(
+      storedPlans()
+        .values()
+        .map(({ bug }) => bug),
+    )
+    const isCaught = ({ id, test }: Bug) =>
+      test === undefined ? planned.has(id) : existsSync(new URL(`../../${test}`, import.meta.url))
+    assert.deepEqual(
+      BUGS.filter((bug) => !isCaught(bug)).map(({ id }) => id),
+      [],
+    )
   })
 
   it('has the bug of each stored plan', () => {

@@ -1,7 +1,7 @@
 /**
  * Deliberate bugs, which show that the tests can fail. Each changes one marked statement of the
- * compiled product (see mutations.ts), and must be found by the simulation or by the test that it
- * names. `npm run chaos:bugs` applies them to a copy of the build, one at a time.
+ * product (see mutations.ts), and must be caught by the test that it names or by a stored plan.
+ * `mutate.ts` applies them one at a time.
  *
  * These bugs are not listed, because a second mechanism makes each of them harmless:
  * - Committing entries of earlier terms by counting replicas: a leader's first entry is sent with

@@ -77,14 +77,14 @@ function firstFailure(words: readonly string[], env = process.env): string | und
   const mocha = ['node_modules/mocha/bin/mocha.js', '--bail', '--reporter=tap', '--timeout=120000']
   const { status, stdout } = spawnSync(process.execPath, [...mocha, ...words], {
     cwd: ROOT,
-    env: { ...env, LONG_TESTS: 'true' },
+    env,
     encoding: 'utf8',
     maxBuffer: Number.POSITIVE_INFINITY,
   })
   return status === 0 ? undefined : (/^not ok \d+ (.*)/m.exec(stdout)?.[1] ?? '')
 }
 
-/** A test catches a bug if it fails with the bug and passes without it. */
+/** A test catches a bug if its short form, which `.ci/long` runs, fails only with the bug. */
 function testRow(bug: Bug, test: string): Row {
   const NODE_OPTIONS = `${process.env['NODE_OPTIONS'] ?? ''} ${PLANT}`
   const title = firstFailure([test], { ...environmentOf(bug), NODE_OPTIONS })

@@ -17,7 +17,7 @@ export interface Bug {
   readonly mutation: Mutation
   /** Another module that defines names which the mutation uses. */
   readonly namesFrom?: string
-  /** The faults with which random seeds find the bug. Omit it if a test or a stored plan does. */
+  /** The faults of the plans that `mutate.ts --store` tries, if the bug has no test or plan. */
   readonly faults?: readonly FaultName[]
   /** The cluster size that exposes the bug. Defaults to three. */
   readonly nodes?: number

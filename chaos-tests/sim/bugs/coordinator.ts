@@ -53,6 +53,7 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     file: 'kafka/coordinator/group/classic-group.ts',
     mutation: rewrite('@++', '$1 = Math.max($1, 1)'),
     faults: ['client-crash', 'client-pause', 'reset'],
+    test: 'kafka/coordinator/group/membership.test.ts',
   },
   {
     id: 'stale-member-commits',
@@ -60,6 +61,7 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     file: 'kafka/coordinator/group/membership.ts',
     mutation: rewrite('const @ = @(@, @)', 'if (!$3.members.has($4.memberId)) return NONE; $&'),
     faults: ['client-pause'],
+    test: 'kafka/coordinator/group/offsets.test.ts',
   },
   {
     id: 'reassign-before-revocation',
@@ -74,6 +76,7 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     file: 'kafka/coordinator/shard.ts',
     mutation: replaceWith('$& for (const one of batch.waiting.splice(0)) one.settle(0);'),
     faults: ['isolate'],
+    test: 'kafka/coordinator/runtime.test.ts',
   },
   {
     id: 'load-skips-last-commit',
@@ -81,6 +84,7 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     file: 'kafka/coordinator/load.ts',
     mutation: rewrite('= @', '= Math.max(log.logStartOffset, $1 - 1)'),
     faults: ['kill', 'restart', 'client-crash'],
+    test: 'kafka/coordinator/runtime.test.ts',
   },
   {
     id: 'expiry-by-local-clock',
@@ -96,6 +100,7 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     file: 'kafka/server/fetch/fetch-response.ts',
     mutation: value('[]'),
     faults: FAILOVER,
+    test: 'kafka/server/fetch/fetch.slow.test.ts',
   },
   {
     id: 'accept-late-request',
@@ -103,6 +108,7 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     file: 'kafka/coordinator/late-requests.ts',
     mutation: rewrite('@ < @', 'false'),
     faults: FAILOVER,
+    test: 'kafka/coordinator/late-requests.test.ts',
   },
   {
     id: 'accept-after-move',
@@ -117,6 +123,7 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     file: 'node/coordination/transaction-calls.ts',
     mutation: never,
     faults: FAILOVER,
+    test: 'node/coordination/transaction-calls.test.ts',
   },
   {
     id: 'accept-old-leader-marker',
@@ -131,6 +138,7 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     file: 'kafka/coordinator/transaction/transactions.ts',
     mutation: omit,
     faults: FAILOVER,
+    test: 'kafka/coordinator/transaction/transaction-coordinator.test.ts',
   },
   {
     id: 'fenced-producer-ends',
@@ -138,5 +146,6 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     file: 'kafka/coordinator/transaction/transactions.ts',
     mutation: rewrite('@ !== @ || ', ''),
     faults: FAILOVER,
+    test: 'kafka/coordinator/transaction/transaction-coordinator.test.ts',
   },
 ]

@@ -12,6 +12,7 @@ export const METADATA_BUGS: readonly Bug[] = [
     file: 'raft/election.ts',
     mutation: never,
     faults: ['isolate', 'cut', 'split', 'kill-all', 'loss'],
+    test: 'raft/election.test.ts',
   },
   {
     id: 'vote-for-shorter-log',
@@ -19,6 +20,7 @@ export const METADATA_BUGS: readonly Bug[] = [
     file: 'raft/election.ts',
     mutation: never,
     faults: FAILOVER,
+    test: 'raft/election.test.ts',
   },
   {
     id: 'count-volatile-vote',
@@ -27,6 +29,7 @@ export const METADATA_BUGS: readonly Bug[] = [
     mutation: value('true'),
     faults: POWER,
     nodes: 1,
+    test: 'raft/voting.test.ts',
   },
   {
     id: 'ack-volatile-metadata',
@@ -34,6 +37,7 @@ export const METADATA_BUGS: readonly Bug[] = [
     file: 'raft/follower.ts',
     mutation: rewrite('Math.min(@, @)', 'Math.min($1, log.endOffset)'),
     faults: POWER,
+    test: 'raft/replication.test.ts',
   },
   {
     id: 'keep-conflicting-entries',
@@ -41,6 +45,7 @@ export const METADATA_BUGS: readonly Bug[] = [
     file: 'raft/entries.ts',
     mutation: rewrite(' && @(@) === @', ''),
     faults: ['isolate', 'split'],
+    test: 'raft/entries.test.ts',
   },
   {
     id: 'hide-truncation',
@@ -76,6 +81,7 @@ export const METADATA_BUGS: readonly Bug[] = [
     file: 'kafka/metadata/partitions/partition-change.ts',
     mutation: never,
     faults: ['kill', 'kill-all', 'power-loss', 'isolate'],
+    test: 'kafka/metadata/partitions/partition-change.test.ts',
   },
   {
     id: 'early-reassignment-end',
@@ -160,6 +166,7 @@ export const METADATA_BUGS: readonly Bug[] = [
     file: 'raft/core.ts',
     mutation: never,
     faults: POWER,
+    test: 'raft/voting.test.ts',
   },
   {
     id: 'ignore-leader-lease',
@@ -174,6 +181,7 @@ export const METADATA_BUGS: readonly Bug[] = [
     file: 'raft/quorum.ts',
     mutation: rewrite('@ >= @', '$1 >= 1'),
     faults: ['isolate', 'split', 'cut'],
+    test: 'raft/quorum.test.ts',
   },
   {
     id: 'grow-offsets-topic',

@@ -18,6 +18,7 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     file: 'replication/partition.ts',
     mutation: rewrite("@ === 'group' ? @ : @", '$3'),
     faults: POWER,
+    test: 'replication/replication.test.ts',
   },
   {
     id: 'watermark-ignores-followers',
@@ -32,6 +33,7 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     file: 'replication/leader/admission.ts',
     mutation: never,
     faults: FAILOVER,
+    test: 'replication/follower/divergence.test.ts',
   },
   {
     id: 'ignore-min-isr',
@@ -39,6 +41,7 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     file: 'replication/leader/leader.ts',
     mutation: never,
     faults: FAILOVER,
+    test: 'replication/leader/leader.test.ts',
   },
   {
     id: 'read-uncommitted-tail',
@@ -60,6 +63,7 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     file: 'replication/leader/leader.ts',
     mutation: rewrite('@ >= @ &&', ''),
     faults: ['isolate', 'bandwidth', 'slow-links'],
+    test: 'replication/leader/leader.test.ts',
   },
   {
     id: 'truncate-to-watermark',
@@ -82,6 +86,7 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     file: 'replication/partition.ts',
     mutation: replaceWith('this.watermark.raise(this.log.logEndOffset);'),
     faults: FAILOVER,
+    test: 'replication/replication.test.ts',
   },
   {
     id: 'ack-without-followers',
@@ -124,6 +129,7 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     file: 'replication/leader/isr.ts',
     mutation: rewrite('@.includes(@) || @?.includes(@) === true', '($3 ?? $1).includes($2)'),
     faults: ['cut', 'cut-one-way'],
+    test: 'replication/leader/isr.test.ts',
   },
   {
     id: 'resume-past-tombstones',
@@ -159,6 +165,7 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     file: 'node/replicas/partitions.ts',
     mutation: omit,
     faults: ['restart'],
+    test: 'node/replicas/partitions.test.ts',
   },
   {
     id: 'truncate-without-objection',

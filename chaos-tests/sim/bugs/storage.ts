@@ -67,6 +67,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
     mutation: never,
     faults: ['sync-error', 'power-loss-all', 'kill-all'],
     nodes: 1,
+    test: 'storage/log/state/failed-sync.test.ts',
   },
   {
     id: 'first-copy-wins',
@@ -88,6 +89,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
     file: 'storage/log/write/syncer.ts',
     mutation: never,
     faults: POWER,
+    test: 'storage/log/write/syncer.test.ts',
   },
   {
     id: 'reuse-offsets',
@@ -95,6 +97,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
     file: 'storage/log/recovery/recovery-scan.ts',
     mutation: value('recoveryPoint'),
     faults: POWER,
+    test: 'storage/log/partition-log.test.ts',
   },
   {
     id: 'forget-sequences',
@@ -109,6 +112,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
     file: 'storage/log/recovery/recovery-scan.ts',
     mutation: omit,
     faults: FAILOVER,
+    test: 'storage/log/partition-log.test.ts',
   },
   {
     id: 'serve-corrupt-batch',
@@ -123,6 +127,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
     file: 'storage/log/compaction/key-map.ts',
     mutation: rewrite('Math.min', 'Math.max'),
     faults: ['kill'],
+    test: 'storage/log/compaction/key-map.test.ts',
   },
   {
     id: 'drop-fresh-tombstone',
@@ -130,6 +135,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
     file: 'storage/log/compaction/batch-cleaner.ts',
     mutation: never,
     faults: ['kill'],
+    test: 'storage/log/compaction/cleaner.test.ts',
   },
   {
     id: 'compact-truncated-log',
@@ -172,6 +178,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
     file: 'storage/log/producers/producer-state.ts',
     mutation: never,
     faults: ['reset', 'reset-all', 'late-replay'],
+    test: 'storage/log/producers/producer-state.slow.test.ts',
   },
   {
     id: 'missing-segment-is-gap',
@@ -242,6 +249,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
     file: 'storage/log/journal/journal.ts',
     mutation: replaceWith('committing.catch(() => {});'),
     faults: POWER,
+    test: 'storage/log/journal/commit.test.ts',
   },
   {
     id: 'overwrite-deferred-records',
