@@ -13,19 +13,12 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # Some checks read earlier releases from the history.
           fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
-          cache: npm
-      # librdkafka's Python client runs against the broker.
-      - uses: actions/setup-python@v5
-        with:
-          python-version: '3.11'
+      - uses: ./.github/actions/toolchains
       - run: bash .ci/run
 
   # The two commands of the README, on the platforms of laptops.
@@ -41,12 +34,12 @@ jobs:
         # PowerShell would remove the `--` between the arguments.
         shell: bash
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
-          node-version: 22
+          node-version-file: .node-version
           cache: npm
       # The cluster stops when the command after the second `--` exits.
       - run: npm ci && npm start -- -- npx odradek demo --seconds 5

@@ -1,12 +1,19 @@
-name: Long checks
+name: Parts
 
+# Runs each part of a script in a job of its own.
 on:
-  schedule:
-    - cron: '17 2 * * 0'
-  workflow_dispatch:
+  workflow_call:
+    inputs:
+      script:
+        description: .ci/long or .ci/search
+        type: string
+        required: true
 
 permissions:
   contents: read
+
+env:
+  SCRIPT: ${{ inputs.script }}
 
 jobs:
   list:
@@ -14,40 +21,34 @@ jobs:
     outputs:
       parts: ${{ steps.list.outputs.parts }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
-          node-version: 20
+          node-version-file: .node-version
           cache: npm
       - run: npm ci
       - id: list
-        run: echo "parts=$(bash .ci/long --list)" >>"$GITHUB_OUTPUT"
+        run: echo "parts=$(bash "$SCRIPT" --list)" >>"$GITHUB_OUTPUT"
 
   part:
     needs: list
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 240
     strategy:
       fail-fast: false
       matrix:
         part: ${{ fromJSON(needs.list.outputs.parts) }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # Some checks read earlier releases from the history.
           fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
-          cache: npm
-      - uses: actions/setup-python@v5
-        with:
-          python-version: '3.11'
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: ./.github/actions/toolchains
+      - uses: mamba-org/setup-micromamba@v3
       - run: npm ci
       - run: sudo --preserve-env env "PATH=$PATH" bash .ci/tools
       # Firewalls, power cuts and drills need root. An incomplete part fails the job.
-      - run: sudo --preserve-env env "PATH=$PATH" bash .ci/long ${{ matrix.part }}
+      - run: sudo --preserve-env env "PATH=$PATH" bash "$SCRIPT" ${{ matrix.part }}

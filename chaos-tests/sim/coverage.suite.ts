@@ -1,6 +1,6 @@
 /**
  * Checks that a series of seeds exercises every fault and every listed code path without violating
- * a guarantee. Run by `npm run chaos:test`.
+ * a guarantee.
  */
 import assert from 'node:assert/strict'
 import { missedIn, reachedIn } from './observers/coverage-goals.ts'

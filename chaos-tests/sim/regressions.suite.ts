@@ -1,5 +1,5 @@
 /**
- * Regression tests: runs each stored plan. `npm run chaos:bugs` checks that each fails with the
+ * Regression tests: runs each stored plan. `mutate.ts` checks that each fails with the
  * deliberate bug that it names.
  */
 import assert from 'node:assert/strict'

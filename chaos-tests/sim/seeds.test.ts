@@ -1,4 +1,4 @@
-/** A quick smoke test. `npm run chaos:test` and `npm run chaos` run many more seeds. */
+/** A quick smoke test. `.ci/long simulation` and `npm run chaos` run many more seeds. */
 import assert from 'node:assert/strict'
 import { seeds, variants } from '../../base/testing/test-run.ts'
 import { describeFailure, describePlan, planOfSeed } from './runner/run-seed.ts'

@@ -174,7 +174,7 @@ async function printCalibration(when: string): Promise<unknown> {
   return result
 }
 
-/** Returns whether the load generators can be built. If not, `.ci/long` reports a skipped check. */
+/** Returns whether the load generators can be built. If not, `.ci/search` reports a skip. */
 function hasToolchains(): boolean {
   try {
     requireCommands('go', 'java', 'javac', 'mvn', 'zstd')

@@ -17,10 +17,10 @@ const MODULES = [
 const PARTS = `
 export const PARTS = [
   { name: 'good', commands: ['true'] },
-  { name: 'bad', commands: ['false $SEED'] },
+  { name: 'bad', commands: ['false 1'] },
   { name: 'partial', commands: ['node skips.js'] },
 ]
-export const commandsOf = (part) => part.commands`
+export const searchParts = (seed) => [{ name: 'good', commands: ['false ' + seed] }]`
 const SKIPS = `
 const { printUnchecked } = await import(new URL('base/testing/unchecked.ts', import.meta.url))
 printUnchecked('disks: this needs root')`
@@ -50,11 +50,14 @@ describe('tools/ci/long', () => {
     writeFileSync(join(cwd, '.gitignore'), 'dist')
     commit()
     assert.equal(long('good').status, 0)
+    const [one, other] = [long('--search').stdout, long('--search').stdout]
+    assert.match(one, /good: FAILED.*\n {2}false \d+\n/)
+    assert.notEqual(/false \d+/.exec(one)![0], /false \d+/.exec(other)![0])
     assert.match(long('--status').stdout, /good: passed.*\nbad: not run/)
     const resumed = long('--resume')
     assert.equal(resumed.status, 1)
     assert.doesNotMatch(resumed.stdout, /\[good\]/)
-    assert.match(resumed.stdout, /good: passed.*\nbad: FAILED.*\n {2}false \d+\n/)
+    assert.match(resumed.stdout, /good: passed.*\nbad: FAILED.*\n {2}false 1\n/)
     assert.match(resumed.stdout, /partial: incomplete.*\n {2}disks: this needs root\n/)
     assert.equal(long('--status', 'partial').status, 1)
     assert.match(long('--resume').stdout, /\[bad\].*\[partial\]/s)

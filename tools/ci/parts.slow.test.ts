@@ -1,29 +1,19 @@
-/** Checks that `.ci/long` runs every suite, check script, test program and benchmark. */
+/** Checks that `.ci/long` or `.ci/search` runs every suite, test program and benchmark. */
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'
 import { join, posix, relative } from 'node:path'
 import { filesBelow, ROOT } from '../test/files.ts'
-import { commandsOf, PARTS } from './parts.ts'
+import { PARTS, type Part, searchParts } from './parts.ts'
 
-/** The npm scripts that no part runs, with the reason. */
-const OTHER_SCRIPTS: Readonly<Record<string, string>> = {
-  build: '.ci/long builds before it runs a part',
-  start: 'starts a development cluster',
-  format: 'changes the sources',
-  coverage: 'repeats `npm test`, and has no threshold',
-  sbom: 'prints a file',
-  'docs:write': 'changes the manual',
-  protocol: 'rewrites the test data from a release of Kafka',
-  release: 'writes a release',
-  clean: 'deletes the build',
-  prepare: 'builds',
-}
+const SEARCH = searchParts(7)
 const TEST_CODE = /^(chaos-tests|tools\/(compat|bench))\/|\/testing\//
 
 const read = (path: string) => readFileSync(join(ROOT, path), 'utf8')
 const sources = filesBelow(ROOT, '.ts').map((path) => relative(ROOT, path).replaceAll('\\', '/'))
 const scripts: Readonly<Record<string, string>> = JSON.parse(read('package.json')).scripts
-const commands = PARTS.flatMap(commandsOf)
+const wordsOf = (parts: readonly Part[]) =>
+  parts.flatMap((part) => part.commands.join(' ').split(' '))
+const commands = [...PARTS, ...SEARCH].flatMap((part) => part.commands)
 const scriptsRun = commands.flatMap((command) => /^npm (?:run )?(\S+)/.exec(command)?.[1] ?? [])
 /** The words of all commands, including those of the npm scripts that they run. */
 const words = [...commands, ...scriptsRun.map((name) => scripts[name] ?? '')].join(' ').split(' ')
@@ -48,25 +38,31 @@ function testPrograms(): string[] {
 }
 
 describe('tools/ci/parts', () => {
-  it('runs each suite exactly once', () => {
-    const suites = sources.filter((path) => path.endsWith('.suite.ts'))
-    assert.ok(suites.includes('chaos-tests/sim/regressions.suite.ts'))
-    assert.deepEqual(words.filter((word) => word.endsWith('.suite.ts')).sort(), suites.sort())
+  it('has at most 12 parts in the release check', () => {
+    assert.ok(PARTS.length <= 12, 'add the command to an existing part, or to the search')
   })
 
-  it('runs each npm script that checks something', () => {
-    const isRun = (name: string) =>
-      scriptsRun.includes(name) || /\bci\/long\b/.test(scripts[name] ?? '')
-    const others = Object.keys(scripts).filter((name) => !isRun(name))
-    assert.deepEqual(others.sort(), Object.keys(OTHER_SCRIPTS).sort())
+  it('runs each suite in the search, and at most once in the release check', () => {
+    const suitesOf = (parts: readonly Part[]) =>
+      wordsOf(parts).filter((word) => word.endsWith('.suite.ts'))
+    const suites = sources.filter((path) => path.endsWith('.suite.ts'))
+    assert.deepEqual(suitesOf(SEARCH).sort(), suites.sort())
+    const checked = suitesOf(PARTS)
+    assert.ok(checked.includes('chaos-tests/sim/regressions.suite.ts'))
+    assert.deepEqual(checked, [...new Set(checked)])
+  })
+
+  it('repeats no command of the release check in the search', () => {
+    const checked = new Set(PARTS.flatMap((part) => part.commands))
+    const repeated = SEARCH.flatMap((part) => part.commands).filter((one) => checked.has(one))
+    assert.deepEqual(repeated, [])
   })
 
   it('runs each test program', () => {
     const programs = testPrograms()
     assert.ok(programs.includes('chaos-tests/durability/kill.ts'))
-    const isRun = (path: string) => words.includes(path)
     assert.deepEqual(
-      programs.filter((path) => !isRun(path)),
+      programs.filter((path) => !words.includes(path)),
       [],
     )
   })
@@ -77,9 +73,9 @@ describe('tools/ci/parts', () => {
 
   it('names only scripts and programs that exist, and has no empty part', () => {
     for (const name of scriptsRun) assert.ok(name in scripts, name)
-    for (const word of words.filter((word) => /\.ts$/.test(word))) {
+    for (const word of words.filter((word) => /\.(ts|sh)$/.test(word))) {
       assert.ok(existsSync(join(ROOT, word)), word)
     }
-    for (const part of PARTS) assert.notEqual(commandsOf(part).length, 0, part.name)
+    for (const part of [...PARTS, ...SEARCH]) assert.notEqual(part.commands.length, 0, part.name)
   })
 })

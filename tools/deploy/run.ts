@@ -1,9 +1,9 @@
 /**
- * `npm run deploy:check` tests the deployments in deploy/. Checks whose tools are missing are
- * skipped with the reason, but the run fails if it, or a part that was named, checked nothing.
+ * Tests the deployments in deploy/. Checks whose tools are missing are skipped with the reason, but
+ * the run fails if it, or a part that was named, checked nothing.
  *
- *   npm run deploy:check -- image compose          runs only these parts
- *   npm run deploy:check -- --except kubernetes    runs all other parts
+ *   node tools/deploy/run.ts image compose          runs only these parts
+ *   node tools/deploy/run.ts --except kubernetes    runs all other parts
  */
 
 import { fileURLToPath } from 'node:url'
@@ -103,9 +103,7 @@ else {
   const named = args.slice(isExcept ? 1 : 0)
   const unknown = named.find((arg) => !names.includes(arg))
   if (unknown !== undefined) {
-    process.stderr.write(
-      `deploy:check: unknown part '${unknown}'; choose from ${names.join(', ')}\n`,
-    )
+    process.stderr.write(`Unknown part '${unknown}'; choose from ${names.join(', ')}\n`)
     process.exit(2)
   }
   const isChosen = !isExcept && named.length > 0

@@ -1,5 +1,5 @@
 /**
- * `npm run docs:site`: builds the manual into a site with search, in dist/site. VitePress is
+ * Builds the manual into a site with search, in dist/site. VitePress is
  * installed there too, so that it is no dependency of the package or its tests.
  */
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

@@ -1,4 +1,4 @@
-# Ends the calling script without a program, or without `root`, and tells `.ci/long` so.
+# Ends the calling script without a program, or without `root`, and tells `.ci/search` so.
 need() {
   for program in "$@"; do
     if [ "$program" = root ] && [ "$(id -u)" = 0 ]; then continue; fi

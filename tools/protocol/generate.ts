@@ -1,6 +1,6 @@
 /**
  * Rewrites kafka/testdata from a release of Apache Kafka on Maven Central, and prints what has
- * changed. It needs a JDK and Maven. Usage: npm run protocol -- 4.4.0
+ * changed. It needs a JDK and Maven. Usage: node tools/protocol/generate.ts 4.4.0
  */
 import { cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -35,7 +35,7 @@ async function generate(release: string, cwd: string, output: string): Promise<v
 
 const [release = ''] = process.argv.slice(2)
 if (!/^\d+\.\d+\.\d+$/.test(release)) {
-  process.stderr.write('Usage: npm run protocol -- RELEASE, for a Kafka release such as 4.4.0\n')
+  process.stderr.write('Usage: generate.ts RELEASE, for a Kafka release such as 4.4.0\n')
   process.exit(2)
 }
 const scratch = mkdtempSync(join(tmpdir(), 'odradek-protocol-'))

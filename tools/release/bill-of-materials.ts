@@ -1,6 +1,6 @@
 /**
  * Builds the CycloneDX software bill of materials for this package and its runtime dependencies,
- * whether installed or bundled. `npm run sbom` prints it.
+ * whether installed or bundled. `sbom.ts` prints it.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,4 +1,4 @@
-/** `npm run sbom`: prints the bill of materials. */
+/** Prints the bill of materials. */
 
 import { ensureBuilt } from '../../base/testing/build.ts'
 import { billOfMaterials } from './bill-of-materials.ts'

@@ -30,6 +30,6 @@ export function productSources(): string[] {
     .filter((path) => !FOR_TESTS.test(path))
 }
 
-/** `npm test` runs the quick tier, and `npm run test:all` runs both. */
+/** `npm test` runs the quick tier, and `npm test -- --tier all` runs both. */
 export const tierOf = (path: string): 'quick' | 'slow' =>
   path.endsWith('.slow.test.ts') ? 'slow' : 'quick'

@@ -158,7 +158,7 @@ async function main(): Promise<void> {
   const summaries = await runMocha(queue, options)
   rmSync(cache, { recursive: true, force: true })
   const others = files.length - queue.length
-  const rest = `\nTo run the ${others} slow files as well, use: npm run test:all`
+  const rest = `\nTo run the ${others} slow files as well, use: npm test -- --tier all`
   process.exitCode = printSummary(summaries, tier === 'quick' ? rest : '') ? 0 : 1
 }
 
