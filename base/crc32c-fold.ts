@@ -1,6 +1,6 @@
 /**
  * Folds a long input into a few kilobytes with the same CRC-32C, using only XOR. With 16-byte
- * WebAssembly SIMD, this is twice as fast as the native module
+ * WebAssembly SIMD, this is twice as fast as `zlib.crc32c`
  * (docs/internals/decisions/0015-streamed-fetch-responses.md).
  *
  * x^209 + x^144 + x^54 + x^39 + x^14 + 1 is a multiple of the CRC-32C polynomial, and so is its

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { crc32c, crc32cPortable, isCrc32cNative } from './crc32c.ts'
+import { crc32c, crc32cPortable } from './crc32c.ts'
 import { Folder } from './crc32c-fold.ts'
 import { SimRandom } from './sim/random.ts'
 import { SEED } from './testing/test-run.ts'
@@ -15,7 +15,6 @@ describe('base/crc32c', () => {
   })
 
   it('gives the same result in every implementation, for every range', () => {
-    assert.ok(isCrc32cNative(), 'the prebuilt module loads here')
     const random = new SimRandom(SEED)
     const bytes = random.bytes(5000)
     for (let run = 0; run < 500; run++) {

@@ -1,16 +1,16 @@
 /**
- * CRC-32C (Castagnoli), the checksum of record batches and of all our on-disk formats. Short inputs
- * use slice-by-8 in JavaScript, as do all inputs if the native module cannot be loaded. Long inputs
- * are folded first (`crc32c-fold.ts`). Only this module imports @node-rs/crc32.
+ * CRC-32C (Castagnoli), the checksum of record batches and of all our on-disk formats. Long inputs
+ * are folded first (`crc32c-fold.ts`). Slice-by-8 in JavaScript handles the shortest inputs, and
+ * replaces `zlib.crc32c` on Bun and Deno, which lack it.
  */
 
+import zlib from 'node:zlib'
 import { assert } from './assert.ts'
 import { Folder } from './crc32c-fold.ts'
-import { ownRequire } from './real/modules.ts'
 
 /** A native call costs about as much as this many bytes in JavaScript. */
-const NATIVE_FROM_BYTES = 200
-/** Below this length, folding is no faster than the native module. */
+const NATIVE_FROM_BYTES = 64
+/** Below this length, folding is no faster than `zlib.crc32c`. */
 const FOLDED_FROM_BYTES = 10_000
 /** The value of `previous` that corresponds to a zero CRC register. */
 const ZERO_REGISTER = 0xffffffff
@@ -20,18 +20,11 @@ const RESTART_WORD = restartWord()
 
 type NativeCrc32c = (input: Uint8Array, initial: number) => number
 
-/** Loaded on first use, to keep it out of the start of a command. Null if it is unavailable. */
-let native: NativeCrc32c | null | undefined
+const native = (zlib as { crc32c?: NativeCrc32c }).crc32c
 const tables = makeTables()
 const [table0, table1, table2, table3, table4, table5, table6, table7] = tables
 /** Created for the first long input. Null if WebAssembly is unavailable. */
 let folder: Folder | null | undefined
-
-/** Returns true if the native module can be loaded. */
-export function isCrc32cNative(): boolean {
-  if (native === undefined) native = loadNative()
-  return native !== null
-}
 
 /**
  * Returns the unsigned CRC-32C of buffer[start, end). To checksum data in pieces, pass the result
@@ -69,11 +62,11 @@ function restartWord(): number {
 }
 
 function sum(buffer: Uint8Array, start: number, end: number, previous: number): number {
-  if (end - start < NATIVE_FROM_BYTES || !isCrc32cNative()) {
+  if (end - start < NATIVE_FROM_BYTES || native === undefined) {
     return crc32cPortable(buffer, start, end, previous)
   }
   const isWhole = start === 0 && end === buffer.length
-  return native!(isWhole ? buffer : buffer.subarray(start, end), previous)
+  return native(isWhole ? buffer : buffer.subarray(start, end), previous)
 }
 
 /** The pure JavaScript implementation of `crc32c`. */
@@ -118,16 +111,6 @@ function makeTables(): Tables {
     }
   }
   return made as unknown as Tables
-}
-
-/** Returns null on a platform without a prebuilt module, which then uses JavaScript. */
-function loadNative(): NativeCrc32c | null {
-  try {
-    const loaded = ownRequire()('@node-rs/crc32') as { crc32c: NativeCrc32c }
-    return loaded.crc32c
-  } catch {
-    return null
-  }
 }
 
 /** Returns null without WebAssembly (`--jitless`) or if the address space is limited. */

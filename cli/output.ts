@@ -3,7 +3,7 @@
  * only on terminals, and a closed pipe (`| head`) ends the program quietly.
  */
 import { type BigIntStats, fstatSync, writeFileSync } from 'node:fs'
-import colors from 'picocolors'
+import { styleText } from 'node:util'
 import type * as Yaml from 'yaml'
 import { UserError } from '../base/errors.ts'
 import { ownRequire } from '../base/real/modules.ts'
@@ -99,7 +99,7 @@ export function printStatus(line: string): void {
   process.stderr.write(lineOf(line))
 }
 
-const dim = (text: string): string => (process.stdout.isTTY ? colors.dim(text) : text)
+const dim = (text: string): string => (process.stdout.isTTY ? styleText('dim', text) : text)
 
 /** Prints rows as a table or in a machine-readable format. */
 export function printRows<T extends object>(

@@ -25,8 +25,8 @@ const STICKY = 0o1000
 /** Length of the digest at the end of the bundle. */
 const SUM_LENGTH = 64
 const CRC_BYTES = 4
-/** The version in the `engines` of package.json, of which npm only warns. */
-const NODE_NEEDED = [26, 1] as const
+/** The lowest major and minor version of Node.js. npm only warns about an older one. */
+const NODE_NEEDED: string[] = require('../../package.json').engines.node.match(/\d+/g)
 
 process.env['UV_THREADPOOL_SIZE'] ??= '16'
 if (isNodeTooOld()) {
@@ -37,7 +37,8 @@ if (isNodeTooOld()) {
 
 function isNodeTooOld(): boolean {
   const [major, minor] = process.versions.node.split('.').map(Number)
-  return (major! - NODE_NEEDED[0] || minor! - NODE_NEEDED[1]) < 0
+  const [majorNeeded, minorNeeded] = NODE_NEEDED.map(Number)
+  return (major! - majorNeeded! || minor! - minorNeeded!) < 0
 }
 
 function run(): void {

@@ -1,25 +1,28 @@
 /**
  * Keeps the kernel from assigning a closed loopback port to another socket, so that its owner can
- * listen on it again. A socket that is connected to itself occupies the port, while connections to
- * it are still refused. This needs Linux, and does nothing elsewhere.
+ * listen on it again. A bound socket that does not listen occupies the port, while
+ * connections to it are still refused. Other systems may ignore such connections instead, so this
+ * does nothing outside Linux.
  */
-import { connect, type Socket } from 'node:net'
+import { BoundSocket } from 'node:net'
 
 const HOST = '127.0.0.1'
 
 export class HeldPorts {
-  readonly #sockets = new Map<number, Socket>()
+  readonly #sockets = new Map<number, BoundSocket>()
   #canHold = process.platform === 'linux'
 
   hold(port: number): void {
     if (!this.#canHold || port === 0 || this.#sockets.has(port)) return
-    const socket = connect({ host: HOST, port, localAddress: HOST, localPort: port })
-    socket.on('error', () => {}) // If the port is taken, the next listen reports it.
-    this.#sockets.set(port, socket.unref())
+    try {
+      this.#sockets.set(port, new BoundSocket({ host: HOST, port }))
+    } catch {
+      // If the port is taken, the next listen reports it.
+    }
   }
 
   release(port: number): void {
-    this.#sockets.get(port)?.destroy()
+    this.#sockets.get(port)?.close()
     this.#sockets.delete(port)
   }
 

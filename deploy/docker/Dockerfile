@@ -1,6 +1,6 @@
 # The image of an Odradek node. Build it from the root of the repository:
 #   docker build -f deploy/docker/Dockerfile -t odradek:local .
-# BASE is the build image, which needs npm and Node 26.1 or newer. RUNTIME needs only Node.
+# BASE is the build image, which needs npm and the Node that package.json requires. RUNTIME needs only Node.
 ARG BASE=node:26-bookworm-slim
 ARG RUNTIME=${BASE}
 

@@ -117,6 +117,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['libraries/streams/flow/calls/each.test.ts', 'Date', 'a type that JSON does not preserve'],
   ['libraries/streams/time/calendar.ts', 'Date', 'counts the days of a date'],
   ['libraries/streams/flow/source-options.ts', 'Date', 'the type of an option'],
+  ['base/crc32c.ts', 'node:zlib', 'synchronous and pure'],
   ['libraries/client/group/metadata-json.ts', 'node:zlib', 'synchronous and pure'],
   ['libraries/streams/stores/pending.ts', 'node:v8', 'serializes values that have no codec'],
   ['libraries/streams/process.ts', '*', 'the host name and the cache directory'],
@@ -175,7 +176,6 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   '@seriousme/openapi-schema-validator': ['http/server/openapi.test.ts'],
   croner: ['kafka/coordinator/share/queue/cron.ts'],
   re2js: ['base/pattern.ts'],
-  '@node-rs/crc32': ['base/crc32c.ts'],
   '@grpc/grpc-js': [
     'proto/rpc.ts',
     'proto/authentication.ts',
@@ -203,7 +203,6 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'csv-parse': ['cli/records/csv-lines.ts'],
   yaml: ['cli/output.ts', 'cli/output.test.ts'],
   nanotar: ['cli/commands/support/debug.ts'],
-  picocolors: ['cli/'],
   'fast-check': ['.test.ts', 'tools/test/', 'testing/', 'chaos-tests/streams/compared/'],
   valibot: ['.test.ts', '.suite.ts'],
   preact: ['http/console/'],

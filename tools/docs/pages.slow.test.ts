@@ -10,6 +10,7 @@ import { CATALOGUE, type Kind, ofKind } from '../../node/health/findings/catalog
 import { VERSION } from '../../node/version.ts'
 import { chartFiles } from '../deploy/chart-files.ts'
 import { chartSum } from '../deploy/chart-sum.ts'
+import { OLDEST_NODE } from '../test/files.ts'
 import { generatedPages } from './generated-pages.ts'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
@@ -159,6 +160,10 @@ describe('tools/docs/pages', () => {
       found.filter(({ version }) => version !== VERSION),
       [],
     )
+  })
+
+  it('the README names the oldest Node.js that package.json allows', () => {
+    assert.ok(read('README.md').includes(`Node.js ${OLDEST_NODE} or newer`))
   })
 
   it('docs/start/comparison.md counts the supported APIs', () => {

@@ -4,6 +4,7 @@ import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { build } from 'esbuild'
 import { orSkip } from '../rig/toolchains.ts'
+import { OLDEST_NODE } from '../test/files.ts'
 import { Project } from './project.ts'
 import { ReadmeSteps } from './readme-steps.ts'
 import { prepareArmNode, prepareMuslNode, preparePackage } from './runtimes.ts'
@@ -46,7 +47,7 @@ async function useRelease(project: Project, version: string): Promise<void> {
 }
 
 const NODE_PLATFORMS: Readonly<Record<string, (project: Project) => Promise<void>>> = {
-  'on Node.js 26.1.0': (project) => useRelease(project, '26.1.0'),
+  [`on Node.js ${OLDEST_NODE}`]: (project) => useRelease(project, `${OLDEST_NODE}.0`),
   async 'on ARM64'(project) {
     const command = await prepareArmNode()
     await installWithNpm(project, '--cpu=arm64')

@@ -21,8 +21,13 @@ const FOR_NODE = {
 const { dependencies, optionalDependencies } = JSON.parse(
   readFileSync(new URL('../../package.json', import.meta.url), 'utf8'),
 )
-/** The libraries import the packages that are installed with them, and contain any others. */
-export const INSTALLED = Object.keys({ ...dependencies, ...optionalDependencies })
+/**
+ * The libraries import the packages that are installed with them. They contain `@exodus/bytes`,
+ * because Jest cannot `require` an ES module.
+ */
+export const INSTALLED = Object.keys({ ...dependencies, ...optionalDependencies }).filter(
+  (name) => name !== '@exodus/bytes',
+)
 
 /** Applications pass the libraries through bundlers and runtimes that may not parse `using`. */
 export const PORTABLE_SYNTAX = { using: false }

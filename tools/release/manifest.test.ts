@@ -9,43 +9,23 @@ import { bundledPackages } from './program.ts'
 
 ensureBuilt()
 
-/** The bundled packages that parse no network input and verify no credentials, by their job. */
-const WITHOUT_NETWORK_INPUT: Readonly<Record<string, string>> = {
-  'the command line': 'commander csv-parse nanotar picocolors',
-  'reading local files': '@exodus/bytes dot-properties',
-  'writing logs':
-    'pino @pinojs/redact atomic-sleep on-exit-leak-free pino-std-serializers ' +
-    'quick-format-unescaped safe-stable-stringify sonic-boom thread-stream',
-  'signing requests': 'aws4',
-  'writing metrics': '@opentelemetry/api bintrees tdigest',
-  'loading our own .proto files':
-    '@protobufjs/aspromise @protobufjs/codegen @protobufjs/fetch @protobufjs/path lodash.camelcase',
-  'data structures': '@js-sdsl/ordered-map @protobufjs/eventemitter @protobufjs/pool',
-  'drawing the console': 'preact @preact/signals @preact/signals-core uplot',
-}
-
-/** Amazon's credential providers talk only to the operator's own endpoints. */
-const AMAZON = /^@(aws|aws-sdk|smithy)\/|^bowser$/
 const PRODUCT = 'base cli http kafka libraries node proto'.split(' ')
 
 const read = (path: string) => readFileSync(resolve(ROOT, path), 'utf8')
 
 describe('tools/release: the package', () => {
-  it('installs each bundled parser, so that `npm audit` sees it', () => {
+  it('installs each bundled package, so that `npm audit` sees it', () => {
     const { packages } = JSON.parse(read('package-lock.json'))
-    const exempt = Object.values(WITHOUT_NETWORK_INPUT).flatMap((names) => names.split(' '))
-    const unseen = bundledPackages(ROOT).filter((bundled) => {
-      const name = bundled.slice(0, bundled.lastIndexOf('@'))
-      if (exempt.includes(name) || AMAZON.test(name)) return false
-      const { dev, version } = packages[`node_modules/${name}`]
-      return dev || bundled !== `${name}@${packages[''].dependencies[name] ?? version}`
-    })
+    const installed = Object.entries<{ version: string; dev?: true }>(packages)
+      .filter(([, { dev }]) => !dev)
+      .map(([path, { version }]) => `${path.split('node_modules/').at(-1)}@${version}`)
+    const unseen = bundledPackages(ROOT).filter((bundled) => !installed.includes(bundled))
     assert.deepEqual(unseen, [])
   })
 
   it('depends only on packages that the product imports', () => {
-    const code = PRODUCT.flatMap((folder) => filesBelow(join(ROOT, folder), '.ts'))
-      .filter((path) => !/\.(test|suite)\.ts$/.test(path))
+    const code = PRODUCT.flatMap((folder) => filesBelow(join(ROOT, folder), ''))
+      .filter((path) => /(?<!\.test|\.suite)\.tsx?$/.test(path))
       .map(read)
       .join('')
     const unused = Object.keys(JSON.parse(read('package.json')).dependencies).filter(

@@ -20,7 +20,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { PROGRAM } from '../../base/testing/program.ts'
 import { skip } from '../../base/testing/skip.ts'
-import { ROOT } from '../deploy/tools.ts'
+import { OLDEST_NODE, ROOT } from '../test/files.ts'
 import { withDigest, writeCompiled } from './program.ts'
 import { recordStartCache } from './start-cache.ts'
 
@@ -45,13 +45,13 @@ describe('tools/release/program', () => {
     folder = join(root, 'dist/node')
     mkdirSync(folder, { recursive: true })
     copyFileSync(PROGRAM, join(folder, 'odradek.cjs'))
+    writeFileSync(join(root, 'package.json'), `{ "engines": { "node": ">=${OLDEST_NODE}" } }`)
     writeFileSync(join(root, 'listen.cjs'), LISTEN)
   })
   afterEach(() => rmSync(root, { recursive: true, force: true }))
 
   it('runs only on the Node.js versions that package.json allows', () => {
-    const { engines } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
-    const [major, minor] = engines.node.slice('>='.length).split('.').map(Number)
+    const [major, minor] = OLDEST_NODE.split('.').map(Number) as [number, number]
     writeFileSync(join(folder, 'program.cjs'), codeThatPrints('started'))
     const startAs = (version: string) => {
       const preload = join(root, 'version.cjs')

@@ -13,7 +13,7 @@ import { REAL_TIMERS } from './real-timers.ts'
 import { runbooksPage } from './runbooks-page.ts'
 import { fullCache, recordStartCache } from './start-cache.ts'
 
-const NATIVE = ['@node-rs/crc32', 'level', 'lz4-napi', 'snappy']
+const NATIVE = ['level', 'lz4-napi', 'snappy']
 const PACKAGE = /^(.*\/)?node_modules\/(@[^/]+\/)?[^/]+/
 const LICENCE = /^(licen[cs]e|notice)/i
 const RULE = `\n${'-'.repeat(80)}\n\n`

@@ -1,9 +1,13 @@
 /** Finds the test files of the repository. */
-import { readdirSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 export const ROOT = fileURLToPath(new URL('../../', import.meta.url))
+/** The oldest Node.js that package.json allows, as `MAJOR.MINOR`. */
+export const OLDEST_NODE: string = JSON.parse(
+  readFileSync(join(ROOT, 'package.json'), 'utf8'),
+).engines.node.slice('>='.length)
 const NO_SOURCES = ['node_modules', 'dist', 'coverage', 'testdata']
 
 /** Lists the source files below a folder whose names end in `suffix`, sorted. */
