@@ -13,7 +13,6 @@ import type { Stamp, Writers } from '../../kafka/metadata/tier/store-claim.ts'
 import type { Bucket } from '../../storage/tier/bucket.ts'
 import type { PartitionCopy, StoredRange } from '../../storage/tier/format.ts'
 import { completeSummary } from '../migrations/backup-summary.ts'
-import type { Audience } from './audiences.ts'
 
 export interface SavedOffset {
   readonly groupId: string
@@ -41,8 +40,6 @@ export interface SavedTopic extends TopicCopy {
   readonly id: string
   /** The ID of the backup from which the topic was restored under this name. */
   readonly restoredFrom?: string
-  /** The clients that could read the topic without an ACL. Absent in older backups. */
-  readonly audiences?: readonly Audience[]
   readonly partitions: readonly SavedPartition[]
   readonly offsets: readonly SavedOffset[]
   readonly shares: readonly SavedShare[]
@@ -52,6 +49,8 @@ export interface Catalog {
   readonly topics: readonly SavedTopic[]
   /** Metadata records in base64; see kafka/metadata/tier/restored-metadata.ts. */
   readonly records: readonly string[]
+  /** Whether the cluster enforced ACLs. Read it with `wasSecured`. */
+  readonly isSecured?: boolean
   /** What the backup leaves out. */
   readonly warnings: readonly string[]
   /** The history of the cluster that took the backup, if it is known. */

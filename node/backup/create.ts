@@ -5,6 +5,7 @@ import type {
   UnfinishedTransaction,
 } from '../../base/wire/messages/backup-results.ts'
 import { replicationFactorOf } from '../../base/wire/replication-factor.ts'
+import { nodeSecurity } from '../../kafka/config/node-security.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
 import {
   leaderOf,
@@ -19,7 +20,6 @@ import { isUser, savedMetadata } from '../../kafka/metadata/tier/restored-metada
 import { isRestoring } from '../../kafka/metadata/tier/restores.ts'
 import { writersOf } from '../../kafka/metadata/tier/store-claim.ts'
 import { allOf } from '../../storage/log/concurrency.ts'
-import { audiencesIn } from './audiences.ts'
 import { type BackupDeps, type CopyRequest, failed, failureOf, partitionKey } from './calls.ts'
 import {
   type Catalog,
@@ -188,7 +188,6 @@ function catalogOf(
   const saved = new Map(reports.flatMap(({ partitions }) => partitions))
   const offsets = byTopic(reports.flatMap((report) => report.offsets))
   const shares = byTopic(reports.flatMap((report) => report.shares))
-  const audiencesOf = audiencesIn(image, settings)
   const topics: SavedTopic[] = []
   const warnings = gaps.slice(0, WARNINGS_MAX)
   for (const topic of image.topics.values()) {
@@ -205,7 +204,6 @@ function catalogOf(
       ...(restore?.sourceTopic === '' && !restore.mirrorId && { restoredFrom: restore.backupId }),
       name,
       id,
-      audiences: audiencesOf(name),
       replicationFactor: replicationFactorOf(partitions[0]!),
       configs: Object.fromEntries(overridesOf(image, RESOURCE.topic, name)),
       partitions: partitions.map(({ index }) => saved.get(partitionKey(id, index))!),
@@ -219,7 +217,9 @@ function catalogOf(
   if (omitted.some(isUser)) warnings.push(`The users ${reason}${wait}`)
   if (!omitted.every(isUser)) warnings.push(`The password settings ${reason}${wait}`)
   topics.sort((one, other) => (one.name < other.name ? -1 : 1))
-  return { topics, records: records.map((one) => encodeRecord(one).toString('base64')), warnings }
+  const encoded = records.map((one) => encodeRecord(one).toString('base64'))
+  const isSecured = nodeSecurity(settings).authorization !== undefined
+  return { topics, records: encoded, isSecured, warnings }
 }
 
 function byTopic<T extends { readonly topicId: string }>(positions: readonly T[]) {

@@ -14,7 +14,7 @@ import {
   restoredReplicas,
 } from '../../kafka/metadata/tier/restores.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
-import { opensIn } from './audiences.ts'
+import { wasSecured } from '../migrations/backup-summary.ts'
 import type { BackupDeps } from './calls.ts'
 import {
   countGroups,
@@ -26,6 +26,7 @@ import {
   topicOfWarning,
 } from './catalog.ts'
 import { chooseBackup, type Selection } from './choice.ts'
+import { EVERYBODY, readersIn } from './readers.ts'
 import { retentionCheck } from './retention-check.ts'
 
 export interface RestoreRequest extends Selection {
@@ -97,6 +98,7 @@ export async function prepareRestore(
   const isOpen = nodeSecurity(view.settings).authorization === undefined
   const records = readable.filter(({ type }) => !isOpen || type !== 'AccessControlEntryRecord')
   const excessOf = retentionCheck(deps, catalog.topics, saved, records)
+  const readersOf = readersIn(image, view.settings, records.filter(isAcl))
   const expiringTopics: string[] = []
   const planned = topics.map((topic): RestoredTopic => {
     const { name, sourceTopic, partitions } = topic
@@ -115,7 +117,8 @@ export async function prepareRestore(
     warnings.push(...excess)
     if (excess.length > 0) expiringTopics.push(name)
     const sizes = { sizeBytes: sizeOf(topic), groupCount: countGroups([topic]) }
-    return { name, ...source, partitions: partitions.length, replicationFactor, ...sizes, state }
+    const shape = { partitions: partitions.length, replicationFactor }
+    return { name, ...source, ...shape, ...sizes, readers: readersOf(name), state }
   })
   if (records.length < readable.length) {
     warnings.push(
@@ -129,14 +132,17 @@ export async function prepareRestore(
         'encrypted them; add that key and run the restore again to get them',
     )
   }
-  const acls = {
-    saved: saved.filter(isAcl),
-    added: records.filter(isAcl),
-    isOwn: tier.isOwn(backup),
-  }
-  const openedTopics = topics.filter(opensIn(image, view.settings, acls)).map(({ name }) => name)
+  const isSecured = wasSecured(
+    catalog,
+    saved.map(({ type }) => type),
+  )
+  const openedTopics = planned
+    .filter(({ readers, state }) => isSecured && state === 'pending' && readers.includes(EVERYBODY))
+    .map(({ name }) => name)
   for (const name of openedTopics)
-    warnings.push(`Topic ${name} may be protected, but this cluster would let everyone read it`)
+    warnings.push(
+      `Topic ${name} is from a secured cluster, but this one would let everybody read it`,
+    )
   const count = (type: MetadataRecord['type']) => records.filter((one) => one.type === type).length
   const plan = {
     backup: describeBackup(backup, tier.isOwn(backup)),

@@ -16,3 +16,21 @@ export function completeSummary<T extends Origin>(stored: T): T & Required<Origi
   const { clusterId, originId = clusterId, isComplete = true, isContested = false } = stored
   return { ...stored, originId, isComplete, isContested }
 }
+
+interface StoredCatalog {
+  readonly isSecured?: boolean
+  /** Release 0.8.0 listed the clients that could read each topic without an ACL. */
+  readonly topics: readonly (object & { readonly audiences?: readonly string[] })[]
+}
+
+/** Whether a catalog shows that its cluster was secured. `types` are those of its records. */
+export function wasSecured(
+  { isSecured, topics }: StoredCatalog,
+  types: readonly string[],
+): boolean {
+  if (isSecured !== undefined) return isSecured
+  if (types.includes('AccessControlEntryRecord')) return true
+  // An open cluster can have users, so they count only if nothing better is known.
+  const hasUsers = types.includes('UserScramCredentialRecord')
+  return topics.some(({ audiences }) => (audiences ? !audiences.includes('users') : hasUsers))
+}

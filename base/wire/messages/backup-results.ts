@@ -58,6 +58,8 @@ export interface RestoredTopic {
   readonly replicationFactor: number
   readonly sizeBytes: number
   readonly groupCount: number
+  /** The principals that can read the restored topic, or `everybody` if that needs no ACL. */
+  readonly readers: readonly string[]
   /** `pending` means that the topic does not exist yet. */
   readonly state: 'pending' | 'restoring' | 'restored'
 }
@@ -70,7 +72,7 @@ export interface RestorePlan {
   readonly configs?: Readonly<Record<string, string>>
   /** The topics with records that retention would delete soon after the restore. */
   readonly expiringTopics?: readonly string[]
-  /** The protected topics that this cluster would open to everyone. */
+  /** The topics of a secured cluster that a client could read here without an ACL. */
   readonly openedTopics?: readonly string[]
   readonly settingCount: number
   readonly aclCount: number

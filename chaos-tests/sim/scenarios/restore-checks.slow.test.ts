@@ -63,14 +63,16 @@ describe('chaos-tests/sim/scenarios/restore-checks', () => {
       )
     })
 
-    it(`needs no declaration to restore into the same cluster that is ${kind}`, () =>
+    it(`lists the readers, and asks only for a secured backup (${kind})`, () =>
       BackedUp.play(
         kind,
         async (one) => {
           await backUpPlain(one)
-          await restore(one, { topics: ['plain'], as: 'copy' })
           await one.loseEverything()
-          await restore(one)
+          const { topics, openedTopics } = await restore(one, { dryRun: true })
+          assert.deepEqual(topics[0]!.readers, ['everybody'])
+          assert.deepEqual(openedTopics, kind === 'open' ? undefined : ['plain'])
+          await restore(one, { allowOpen: kind !== 'open' })
           assert.deepEqual(await one.values('plain'), ['a'])
         },
         settings,

@@ -56,7 +56,7 @@ export function addBackupCommands(program: Command): void {
     .option('--as <name>', 'Restore the one topic under this name')
     .option('-c, --config <key=value...>', 'Topic settings that replace those in the backup')
     .option('--allow-expired', 'Restore a topic even if retention will then delete some of it')
-    .option('--allow-open', 'Restore protected topics even if they would be open')
+    .option('--allow-open', 'Restore topics of a secured cluster even if everybody can read them')
     .option('--yes', 'Do not ask for confirmation')
     .option('--dry-run', 'Show the plan and change nothing')
     .action((id: string | undefined, options: RestoreOptions) =>
@@ -165,8 +165,8 @@ async function restore(
   if (dryRun === true) return
   if (plan.openedTopics !== undefined && allowOpen !== true) {
     throw new UserError(
-      `this cluster would let everyone read ${plan.openedTopics.join(', ')}, which the backup's ` +
-        'cluster may have protected. Secure this cluster first (docs/operate/security.md), or ' +
+      `this cluster would let everybody read ${plan.openedTopics.join(', ')}, but the backup's ` +
+        'cluster was secured. Secure this cluster first (docs/operate/security.md), or ' +
         'add --allow-open',
     )
   }
@@ -231,6 +231,7 @@ function printTopics({ topics }: RestorePlan, format: Format): void {
       { title: 'SIZE', value: ({ sizeBytes }) => bytesText(sizeBytes) },
       { title: 'GROUPS', value: ({ groupCount }) => groupCount },
       { title: 'STATE', value: ({ state }) => state },
+      { title: 'READERS', value: ({ readers = [] }) => readers.join(', ') },
     ],
     format,
   )

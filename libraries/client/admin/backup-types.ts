@@ -36,7 +36,7 @@ export interface RestoreBackupOptions extends VerifyBackupOptions {
   readonly configs?: Readonly<Record<string, string | number | boolean>> | undefined
   /** Restores a topic even if retention will then delete some of its records. */
   readonly allowExpired?: boolean | undefined
-  /** Restores a protected topic even if this cluster would open it to everyone. */
+  /** Restores a topic of a secured cluster even if a client can read it here without an ACL. */
   readonly allowOpen?: boolean | undefined
   /** Returns the plan, and changes nothing. */
   readonly dryRun?: boolean | undefined

@@ -109,8 +109,8 @@ export async function restoreBackup(
   if (dryRun) return plan
   if (plan.openedTopics !== undefined && !options.allowOpen) {
     throw new UserError(
-      `this cluster would let everyone read ${plan.openedTopics.join(', ')}, which the backup's ` +
-        'cluster may have protected. Secure this cluster first, or pass allowOpen: true',
+      `this cluster would let everybody read ${plan.openedTopics.join(', ')}, but the backup's ` +
+        'cluster was secured. Secure this cluster first, or pass allowOpen: true',
       1,
       { code: 'conflict' },
     )
