@@ -46,8 +46,8 @@ describe('base/security/certificate-maker', () => {
   it('is valid from the day before, also beyond 2049', () => {
     const certificate = new X509Certificate(made.certificate)
     assert.equal(certificate.validFrom, 'Dec 22 07:00:00 2026 GMT')
-    assert.equal(certificate.validTo, 'Mar 27 07:00:00 2029 GMT')
+    assert.equal(certificate.validTo, 'Mar 26 06:59:59 2029 GMT')
     const above = new X509Certificate(authority.certificate)
-    assert.equal(above.validTo, 'Aug 14 07:00:00 2051 GMT')
+    assert.equal(above.validTo, 'Aug 13 06:59:59 2051 GMT')
   })
 })

@@ -29,7 +29,7 @@ export interface SubjectNames {
 }
 
 const DAY_MS = 86_400_000
-/** Certificates are backdated by this much, because client clocks may be behind. */
+/** Client clocks may be behind, so a certificate is backdated by this, or a tenth of its life. */
 const BACKDATE_MS = DAY_MS
 
 const OID = {
@@ -107,12 +107,15 @@ function signed(
   extensions: readonly Buffer[],
 ): string {
   const algorithm = sequence(oid(OID.ecdsaWithSha256))
+  const notBeforeMs = nowMs - Math.min(BACKDATE_MS, (days * DAY_MS) / 10)
+  // The validity includes its last second (RFC 5280, 4.1.2.5).
+  const notAfterMs = notBeforeMs + days * DAY_MS - 1000
   const body = sequence(
     tlv(0xa0, integer(Buffer.of(2))), // version 3
     integer(serial),
     algorithm,
     distinguishedName(issuer.name),
-    sequence(time(nowMs - BACKDATE_MS), time(nowMs + days * DAY_MS)),
+    sequence(time(notBeforeMs), time(notAfterMs)),
     distinguishedName(name),
     publicDer,
     tlv(0xa3, sequence(...extensions)),
