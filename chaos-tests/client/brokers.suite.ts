@@ -2,11 +2,11 @@
  * Runs the tests of `odradek/client` on real nodes of Odradek and of Apache Kafka, with killed
  * processes and in groups with the Java client. KAFKA_LIBS names the jars of another Kafka version.
  */
+import { join } from 'node:path'
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
 import { skip } from '../../base/testing/skip.ts'
 import { bytes, topic } from '../../libraries/client/client.ts'
 import { type Peer, type ServerProcess, startServer } from '../../tools/rig/processes.ts'
@@ -23,7 +23,7 @@ import { adminTests, sendTests, transactionTests } from './testing/producing.ts'
 import { CLIENT_TEST_SETTINGS } from './testing/settings.ts'
 
 const SMALL_JVM = ['-Xms128m', '-Xmx256m', '-XX:TieredStopAtLevel=1']
-const STUCK_CONSUMER = fileURLToPath(new URL('./stuck-consumer.ts', import.meta.url))
+const STUCK_CONSUMER = join(import.meta.dirname, 'stuck-consumer.ts')
 const ASSIGNORS = 'org.apache.kafka.clients.consumer'
 /** Our protocol, the Java consumer's setting, and the assignor that the group must end up with. */
 const JAVA_GROUPS = [

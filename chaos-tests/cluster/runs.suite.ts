@@ -1,15 +1,15 @@
 /** Short chaos runs on real nodes, each with a different selection of faults that need no root. */
+import { join } from 'node:path'
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { fileURLToPath } from 'node:url'
 import { SimRandom } from '../../base/sim/random.ts'
 import { seeds } from '../../base/testing/test-run.ts'
 import { TIER_0_NAMES } from './faults.ts'
 import { Deck } from './presets.ts'
 import { LASTING_FAULTS } from './progress.ts'
 
-const RUN = fileURLToPath(new URL('run.ts', import.meta.url))
+const RUN = join(import.meta.dirname, 'run.ts')
 const SEEDS = seeds(4, 1)
 const FAULTS_OF_A_RUN = 7
 const MINUTES = '0.5'

@@ -8,12 +8,11 @@ import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, openSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { PROGRAM } from '../../base/testing/program.ts'
 import { until } from '../../base/testing/until.ts'
 import { type Output, run } from '../../tools/rig/toolchains.ts'
 
-export const ROOT = fileURLToPath(new URL('../../', import.meta.url))
+export const ROOT = join(import.meta.dirname, '../../')
 export const IDS = [1, 2, 3]
 export const CLIENT_HOST = '10.0.0.100'
 export const BOOTSTRAP = IDS.map((id) => `10.0.0.${id}:9092`).join()

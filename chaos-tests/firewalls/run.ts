@@ -9,7 +9,6 @@ import assert from 'node:assert/strict'
 import { execFileSync, fork, spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { messageOf } from '../../base/errors.ts'
 import { printUnchecked } from '../../base/testing/unchecked.ts'
@@ -73,7 +72,7 @@ async function check(
   rule: (typeof RULES)[number],
 ): Promise<string> {
   const registries = IDS.map((id) => `127.0.0.1:${REGISTRY_PORT + id}`).join()
-  const program = fileURLToPath(new URL('./clients.ts', import.meta.url))
+  const program = join(import.meta.dirname, 'clients.ts')
   const clients = fork(program, [group.bootstrap, registries], { cwd: group.nodes[0]!.directory })
   const progressMs = new Map<string, number>()
   let names: readonly string[] | undefined

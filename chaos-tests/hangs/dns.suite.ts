@@ -8,7 +8,6 @@ import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { freePorts } from '../../base/testing/free-ports.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
@@ -26,7 +25,7 @@ import {
   withTokenListener,
 } from './stage.ts'
 
-const ROOT = fileURLToPath(new URL('../../', import.meta.url))
+const ROOT = join(import.meta.dirname, '../../')
 const INSIDE = 'IN_DNS_NAMESPACE'
 const FILES = {
   'resolv.conf': 'nameserver 127.0.0.1\noptions timeout:30 attempts:2\n',

@@ -7,12 +7,11 @@ import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
 import { ensureBuilt } from '../../base/testing/build.ts'
 
 ensureBuilt()
 
-const REPOSITORY = fileURLToPath(new URL('../../', import.meta.url))
+const REPOSITORY = join(import.meta.dirname, '../../')
 /** The directory is inside the package, so that the example can import the package by name. */
 const PLACE = join(REPOSITORY, 'dist/examples')
 const OPTIONS = '--ignoreConfig --strict --target es2023 --module nodenext --types node'.split(' ')

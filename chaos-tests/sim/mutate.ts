@@ -10,8 +10,8 @@
  * that catches it. For a bug that has neither a test nor a plan, it stores a new plan.
  */
 
+import { join } from 'node:path'
 import { spawnSync } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
 import { shareCompileCache } from '../../base/testing/build.ts'
 import { reduceCompilerWork } from '../../base/testing/compiler-flags.ts'
 import { checkedArgs, exitWithUsage, whole } from '../../base/testing/flags.ts'
@@ -22,7 +22,7 @@ import { planOfSeed } from './runner/run-seed.ts'
 import { SimThread } from './runner/threads.ts'
 import { storedPlans, storePlan } from './stored-plans.ts'
 
-const ROOT = fileURLToPath(new URL('../../', import.meta.url))
+const ROOT = join(import.meta.dirname, '../../')
 const PLANT = `--import=${import.meta.resolve('./plant.ts')}`
 /** The liveness phase is short, because the bugs cause violations while faults are injected. */
 const LENGTH = { safetyMs: 8000, livenessMs: 2000 }

@@ -1,6 +1,6 @@
 /** Tests of the simulation itself. */
+import { join } from 'node:path'
 import assert from 'node:assert/strict'
-import { fileURLToPath } from 'node:url'
 import { missedIn, reachedIn } from './observers/coverage-goals.ts'
 import { loadBuild } from './runner/builds.ts'
 import { describeFailure, planOfSeed } from './runner/run-seed.ts'
@@ -38,7 +38,7 @@ describe('chaos-tests/sim', () => {
   })
 
   it('runs another build on some of the nodes', async () => {
-    const build = await loadBuild(fileURLToPath(new URL('../..', import.meta.url)))
+    const build = await loadBuild(join(import.meta.dirname, '../../'))
     const started: number[] = []
     const start: typeof build.start = (world, settings, onFatal) => {
       started.push(settings.nodeId)

@@ -5,12 +5,11 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, parse } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { ensureBuilt } from '../../base/testing/build.ts'
 
 ensureBuilt()
 
-const REPOSITORY = fileURLToPath(new URL('../../', import.meta.url))
+const REPOSITORY = join(import.meta.dirname, '../../')
 /**
  * The output directory. It is inside the package, so the examples can import the package by name.
  */

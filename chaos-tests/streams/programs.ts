@@ -1,7 +1,7 @@
 /** Starts, stops and kills the processes of a test application. */
+import { join } from 'node:path'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
 
 export class Programs {
   readonly #program: string
@@ -13,7 +13,7 @@ export class Programs {
 
   /** `program` is resolved relative to this file. */
   constructor(program: string, ...args: string[]) {
-    this.#program = fileURLToPath(new URL(program, import.meta.url))
+    this.#program = join(import.meta.dirname, program)
     this.#args = args
   }
 

@@ -5,10 +5,9 @@
  */
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { gunzipSync, gzipSync } from 'node:zlib'
 
-export const FIXTURES = fileURLToPath(new URL('fixtures/', import.meta.url))
+export const FIXTURES = join(import.meta.dirname, 'fixtures/')
 
 /** Maps relative paths to file contents in base64. */
 export type Files = Readonly<Record<string, string>>

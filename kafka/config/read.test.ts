@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { BROKER_SETTINGS } from './broker-settings.ts'
 import { GROUP_SETTINGS } from './group-settings.ts'
 import { boundOf } from './group-values.ts'
 import { TOPIC_SETTINGS } from './topic-settings.ts'
 
-const ROOT = fileURLToPath(new URL('../../', import.meta.url))
+const ROOT = join(import.meta.dirname, '../../')
 const FOLDERS = ['base', 'cli', 'http', 'kafka', 'node', 'raft', 'replication', 'storage']
 /** Files that do not count as reading a setting: tests and the definitions. */
 const NOT_A_READER = /\.test\.ts$|\/testing\/|^kafka\/config\/(broker\/|docs)/

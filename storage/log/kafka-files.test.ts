@@ -1,6 +1,6 @@
+import { join } from 'node:path'
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
 import { SILENT } from '../../base/logger.ts'
 import { SimClock } from '../../base/sim/clock.ts'
 import { SimDisk } from '../../base/sim/disk.ts'
@@ -15,7 +15,7 @@ import { decodeSnapshot, encodeSnapshot } from './producers/producer-snapshot.ts
 import { Producers } from './producers/producer-state.ts'
 
 /** Partition directories written by Apache Kafka 4.3.1. */
-const KAFKA = fileURLToPath(new URL('testdata/kafka-4.3.1', import.meta.url))
+const KAFKA = join(import.meta.dirname, 'testdata/kafka-4.3.1')
 const TRANSACTIONS = 'transactions-0'
 const LZ4 = 'lz4-0'
 const EVERYTHING = Number.MAX_SAFE_INTEGER

@@ -3,7 +3,6 @@
  * so it tests the low end of the supported version ranges.
  */
 import assert from 'node:assert/strict'
-import { fileURLToPath } from 'node:url'
 import type { Admin, CompressionTypes, KafkaMessage, Message, ProducerConfig } from 'kafkajs'
 import kafkajs from 'kafkajs'
 import { until } from '../../base/testing/until.ts'
@@ -391,7 +390,7 @@ async function main(): Promise<void> {
   await moreRecords(admin)
   if (!settings.isFast) {
     const topic = await create(admin, 'group', 12)
-    const script = fileURLToPath(import.meta.url)
+    const script = import.meta.filename
     const command = [process.execPath, script, 'member', topic, `${prefix}-group`]
     await groupScenario(() => new Member(command, assignmentOfLine))
   }

@@ -1,8 +1,8 @@
+import { join } from 'node:path'
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
 
-const ROOT = fileURLToPath(new URL('../../', import.meta.url))
+const ROOT = join(import.meta.dirname, '../../')
 
 /** The source files that contain each client's checks. */
 const DRIVERS: Readonly<Record<string, readonly string[]>> = {

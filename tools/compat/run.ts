@@ -9,7 +9,6 @@ import { createWriteStream, existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
 import { forEachConcurrently } from '../../base/concurrency.ts'
 import { checkedArgs, exitWithUsage, oneOf, whole } from '../../base/testing/flags.ts'
 import { printUnchecked } from '../../base/testing/unchecked.ts'
@@ -72,7 +71,7 @@ interface Client {
   hasCross: boolean
 }
 
-const here = (name: string) => fileURLToPath(new URL(name, import.meta.url))
+const here = (name: string) => join(import.meta.dirname, name)
 const python = (script: string) => async () => [
   await preparePython(),
   join(COMPAT_SOURCES, 'python', script),

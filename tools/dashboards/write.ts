@@ -2,12 +2,12 @@
  * Generates the dashboard JSON files. After changing a dashboard, run `node
  * tools/dashboards/write.ts`.
  */
+import { join } from 'node:path'
 import { mkdirSync, writeFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
 import { DASHBOARDS } from './dashboards.ts'
 import { renderDashboard } from './panels.ts'
 
-const directory = fileURLToPath(new URL('../../deploy/grafana/dashboards', import.meta.url))
+const directory = join(import.meta.dirname, '../../deploy/grafana/dashboards')
 mkdirSync(directory, { recursive: true })
 for (const plan of DASHBOARDS) {
   const text = `${JSON.stringify(renderDashboard(plan), null, 2)}\n`

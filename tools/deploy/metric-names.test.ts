@@ -1,6 +1,6 @@
+import { join } from 'node:path'
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
 import { verifyFamilies } from '../../cli/verify/metrics.ts'
 import { AppMetrics, familiesOf } from '../../libraries/streams/metrics.ts'
 import { CATALOGUE } from '../../node/health/findings/catalogue.ts'
@@ -8,7 +8,7 @@ import { FAMILIES } from '../../node/metrics/all.ts'
 import { DASHBOARDS } from '../dashboards/dashboards.ts'
 import { renderDashboard } from '../dashboards/panels.ts'
 
-const HERE = fileURLToPath(new URL('../../deploy/', import.meta.url))
+const HERE = join(import.meta.dirname, '../../deploy/')
 /** Metrics that come from prom-client or from Prometheus itself. */
 const FOREIGN = /^(process_|nodejs_)[a-z0-9_]+$|^(up|ALERTS)$/
 const NAME = /\b((?:odradek|process|nodejs)_[a-z0-9_]+)\b(?!:)|(?<![:\w])(up)(?=\{)/g

@@ -6,7 +6,6 @@
  *   node tools/deploy/run.ts --except kubernetes    runs all other parts
  */
 
-import { fileURLToPath } from 'node:url'
 import { ensureBuilt } from '../../base/testing/build.ts'
 import { VERSION } from '../../node/version.ts'
 import { checkChart } from './chart.ts'
@@ -26,7 +25,7 @@ ensureBuilt()
 
 type Check = (report: Report) => Promise<void>
 
-const SELF = fileURLToPath(import.meta.url)
+const SELF = import.meta.filename
 const NAME = `odradek-check-${process.pid}`
 /** The name that the chart uses by default. */
 const IMAGE = `odradek:${VERSION}`

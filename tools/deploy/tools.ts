@@ -6,11 +6,10 @@ import { get } from 'node:http'
 import { connect, createServer } from 'node:net'
 import { delimiter, join } from 'node:path'
 import { pipeline } from 'node:stream'
-import { fileURLToPath } from 'node:url'
 import { Skip } from './report.ts'
 
 /** The repository root. */
-export const ROOT = fileURLToPath(new URL('../../', import.meta.url))
+export const ROOT = join(import.meta.dirname, '../../')
 /** The directory of `lab/lab.sh`, in which .ci/tools also installs programs. */
 export const LAB = process.env['LAB'] ?? '/var/tmp/odradek-lab'
 /** Directories of administration tools that may be missing from PATH. */

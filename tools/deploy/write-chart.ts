@@ -2,11 +2,11 @@
  * Copies the Prometheus rules and Grafana dashboards into the chart, which can read only its own
  * files. After changing them, run `node tools/deploy/write-chart.ts`.
  */
+import { join } from 'node:path'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
 import { chartFiles } from './chart-files.ts'
 
-const deploy = fileURLToPath(new URL('../../deploy/', import.meta.url))
+const deploy = join(import.meta.dirname, '../../deploy/')
 const directory = `${deploy}helm/odradek/files`
 rmSync(`${directory}/dashboards`, { recursive: true, force: true })
 mkdirSync(`${directory}/dashboards`, { recursive: true })

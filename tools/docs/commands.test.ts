@@ -1,10 +1,10 @@
 /** Checks that the commands, options, npm scripts and programs named in the docs exist. */
+import { join } from 'node:path'
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
 import { makeProgram } from '../../cli/program.ts'
 
-const ROOT = fileURLToPath(new URL('../../', import.meta.url))
+const ROOT = join(import.meta.dirname, '../../')
 const read = (path: string) => readFileSync(`${ROOT}${path}`, 'utf8')
 
 function pages(): string[] {

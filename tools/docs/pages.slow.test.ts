@@ -1,8 +1,7 @@
 /** Checks the links in the docs, and that generated pages and files are up to date. */
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { posix } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { posix, join } from 'node:path'
 import { planNodes } from '../../cli/dev/dev-node.ts'
 import { registry } from '../../kafka/api/registry.ts'
 import { loadSettings } from '../../kafka/config/load.ts'
@@ -13,7 +12,7 @@ import { chartSum } from '../deploy/chart-sum.ts'
 import { OLDEST_NODE } from '../test/files.ts'
 import { generatedPages } from './generated-pages.ts'
 
-const ROOT = fileURLToPath(new URL('../../', import.meta.url))
+const ROOT = join(import.meta.dirname, '../../')
 const read = (path: string) => readFileSync(`${ROOT}${path}`, 'utf8')
 
 const pagesBelow = (folder: string) =>

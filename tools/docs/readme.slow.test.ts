@@ -5,7 +5,6 @@ import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
 import { ensureBuilt } from '../../base/testing/build.ts'
 import { planNodes } from '../../cli/dev/dev-node.ts'
 import { startCluster } from '../../testing/cluster.ts'
@@ -13,7 +12,7 @@ import { printedExamples } from './examples.ts'
 
 ensureBuilt()
 
-const ROOT = fileURLToPath(new URL('../../', import.meta.url))
+const ROOT = join(import.meta.dirname, '../../')
 const TSC_OPTIONS = '--ignoreConfig --strict --target es2023 --module nodenext --types node'
 
 function codeBlocks(language: string): string[] {

@@ -3,10 +3,9 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { cp } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { changesBetween, factsIn } from './changes.ts'
 
-const TESTDATA = fileURLToPath(new URL('../../kafka/testdata/', import.meta.url))
+const TESTDATA = join(import.meta.dirname, '../../kafka/testdata/')
 
 describe('tools/protocol/changes', () => {
   it('reports a new version and its field, but not the fields that continue in it', async () => {

@@ -5,12 +5,11 @@
 import { cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { messageOf } from '../../base/errors.ts'
 import { run } from '../rig/toolchains.ts'
 import { changesBetween, factsIn } from './changes.ts'
 
-const REPOSITORY = fileURLToPath(new URL('../../', import.meta.url))
+const REPOSITORY = join(import.meta.dirname, '../../')
 const SOURCES = join(REPOSITORY, 'tools/protocol')
 const TESTDATA = join(REPOSITORY, 'kafka/testdata')
 

@@ -4,13 +4,12 @@ import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { skip } from '../../base/testing/skip.ts'
 import { startCluster, type TestCluster } from '../../testing/cluster.ts'
 import { temporaryDirectory } from '../rig/processes.ts'
 
-const REPOSITORY = fileURLToPath(new URL('../../', import.meta.url))
+const REPOSITORY = join(import.meta.dirname, '../../')
 const AS_PROCESS_1 = ['--map-root-user', '--pid', '--fork', '--kill-child', process.execPath]
 
 describe('tools/release: the libraries in a bundle', () => {

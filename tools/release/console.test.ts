@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { ensureBuilt } from '../../base/testing/build.ts'
 import { CONSOLE_FILES, consoleAsset } from '../../http/server/console-assets.ts'
@@ -10,7 +9,7 @@ import { writeConsole } from './program.ts'
 
 ensureBuilt()
 
-const ROOT = fileURLToPath(new URL('../../', import.meta.url))
+const ROOT = join(import.meta.dirname, '../../')
 const GZIPPED_BYTES_MAX = 120_000
 
 describe('tools/release/console', () => {

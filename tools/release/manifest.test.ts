@@ -24,8 +24,8 @@ describe('tools/release: the package', () => {
   })
 
   it('depends only on packages that the product imports', () => {
-    const code = PRODUCT.flatMap((folder) => filesBelow(join(ROOT, folder), ''))
-      .filter((path) => /(?<!\.test|\.suite)\.tsx?$/.test(path))
+    const code = PRODUCT.flatMap((folder) => filesBelow(join(ROOT, folder), '.{ts,tsx}'))
+      .filter((path) => !/\.(test|suite)\.ts$/.test(path))
       .map(read)
       .join('')
     const unused = Object.keys(JSON.parse(read('package.json')).dependencies).filter(

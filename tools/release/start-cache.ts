@@ -11,11 +11,10 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { createRequire, Module } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { cachedDataVersionTag, setFlagsFromString } from 'node:v8'
 import { Script } from 'node:vm'
 
-const THIS_FILE = fileURLToPath(import.meta.url)
+const THIS_FILE = import.meta.filename
 const TIMEOUT_MS = 20_000
 const SETTINGS = `node.id=1
 listeners=PLAINTEXT://127.0.0.1:0

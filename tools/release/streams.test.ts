@@ -1,14 +1,14 @@
+import { join } from 'node:path'
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { createRequire } from 'node:module'
-import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { ensureBuilt } from '../../base/testing/build.ts'
 import { ES_MODULES } from './esbuild-options.ts'
 
 ensureBuilt()
 
-const REPOSITORY = fileURLToPath(new URL('../../', import.meta.url))
+const REPOSITORY = join(import.meta.dirname, '../../')
 /** The specifier that users import. */
 const PACKAGE = 'odradek/streams'
 const ENTRIES = [

@@ -10,7 +10,6 @@ import { rm, writeFile } from 'node:fs/promises'
 import { connect as openSocket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, sep } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { reportsCorruption } from '../../base/testing/corruption-events.ts'
 import { freePorts } from '../../base/testing/free-ports.ts'
 import { PROGRAM } from '../../base/testing/program.ts'
@@ -47,7 +46,7 @@ export interface ServerOptions {
   isDamaged?: boolean
 }
 
-const REPOSITORY = fileURLToPath(new URL('../../', import.meta.url))
+const REPOSITORY = join(import.meta.dirname, '../../')
 const KAFKA_FLAGS = [
   '-Xmx1G',
   '-Xms1G',

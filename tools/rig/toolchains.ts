@@ -19,12 +19,11 @@ import {
 import { availableParallelism, tmpdir } from 'node:os'
 import { basename, delimiter, dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
 import { lockFile } from '../../base/real/lock.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { TOOL_CACHE } from './tool-cache.ts'
 
-const REPOSITORY = fileURLToPath(new URL('../../', import.meta.url))
+const REPOSITORY = join(import.meta.dirname, '../../')
 export const COMPAT_SOURCES = join(REPOSITORY, 'tools/compat/')
 const PREPARE_LIMIT_MS = 9 * 60_000
 /** Time limit for compiling librdkafka on a busy machine. */

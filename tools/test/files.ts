@@ -1,9 +1,8 @@
 /** Finds the test files of the repository. */
-import { readdirSync, readFileSync } from 'node:fs'
-import { join, relative } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { type Dirent, globSync, readFileSync } from 'node:fs'
+import { join, relative, resolve } from 'node:path'
 
-export const ROOT = fileURLToPath(new URL('../../', import.meta.url))
+export const ROOT = join(import.meta.dirname, '../../')
 /** The oldest Node.js that package.json allows, as `MAJOR.MINOR`. */
 export const OLDEST_NODE: string = JSON.parse(
   readFileSync(join(ROOT, 'package.json'), 'utf8'),
@@ -12,14 +11,11 @@ const NO_SOURCES = ['node_modules', 'dist', 'coverage', 'testdata']
 
 /** Lists the source files below a folder whose names end in `suffix`, sorted. */
 export function filesBelow(folder: string, suffix: string): string[] {
-  return readdirSync(folder, { withFileTypes: true })
-    .sort((a, b) => (a.name < b.name ? -1 : 1))
-    .flatMap((entry) => {
-      const path = join(folder, entry.name)
-      if (entry.isFile()) return entry.name.endsWith(suffix) ? [path] : []
-      const isSource = !entry.name.startsWith('.') && !NO_SOURCES.includes(entry.name)
-      return entry.isDirectory() && isSource ? filesBelow(path, suffix) : []
-    })
+  const exclude = ({ name }: Dirent) => NO_SOURCES.includes(name)
+  return globSync(`**/*${suffix}`, { cwd: folder, exclude, withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map(({ parentPath, name }) => resolve(folder, parentPath, name))
+    .sort()
 }
 
 const PRODUCT = 'base cli http kafka libraries node proto raft replication storage testing'
@@ -29,7 +25,7 @@ const FOR_TESTS = /\.(test|suite)\.ts$|(?<!^libraries\/streams)\/testing\//
 /** Lists the TypeScript of the product, relative to `ROOT` and with forward slashes. */
 export function productSources(): string[] {
   return PRODUCT.split(' ')
-    .flatMap((folder) => ['.ts', '.tsx'].flatMap((end) => filesBelow(join(ROOT, folder), end)))
+    .flatMap((folder) => filesBelow(join(ROOT, folder), '.{ts,tsx}'))
     .map((path) => relative(ROOT, path).replaceAll('\\', '/'))
     .filter((path) => !FOR_TESTS.test(path))
 }

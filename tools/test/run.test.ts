@@ -1,8 +1,8 @@
+import { join } from 'node:path'
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
 
-const ROOT = fileURLToPath(new URL('../../', import.meta.url))
+const ROOT = join(import.meta.dirname, '../../')
 
 function run(names: string[], ...options: string[]) {
   const files = names.map((name) => `tools/test/testdata/${name}.suite.ts`)

@@ -2,7 +2,6 @@
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
-import { fileURLToPath } from 'node:url'
 import { PROGRAM } from '../../../base/testing/program.ts'
 import type { ServerProcess } from '../../../tools/rig/processes.ts'
 import type { GroupOptions } from '../../../tools/rig/server-group.ts'
@@ -20,7 +19,7 @@ export interface Usage {
   readonly timers: number
 }
 
-const pathOf = (name: string): string => fileURLToPath(new URL(name, import.meta.url))
+const pathOf = (name: string): string => join(import.meta.dirname, name)
 const socketIn = (directory: string): string => join(directory, 'probe.sock')
 
 export const PROBED_NODES = {

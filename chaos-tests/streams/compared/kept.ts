@@ -1,6 +1,6 @@
 /** Topologies with recorded results of Kafka Streams 4.3.1, so that tests can run without Java. */
+import { join } from 'node:path'
 import { readFileSync, writeFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
 import type { JavaSide } from './java-side.ts'
 import { runOurs } from './our-side.ts'
 import { type Readable, readable, type Topology } from './topology.ts'
@@ -23,7 +23,7 @@ export interface AllKept {
   readonly differences: readonly Difference[]
 }
 
-const FILE = fileURLToPath(new URL('../testdata/compared.json', import.meta.url))
+const FILE = join(import.meta.dirname, '../testdata/compared.json')
 
 export function readKept(): AllKept {
   return JSON.parse(readFileSync(FILE, 'utf8')) as AllKept

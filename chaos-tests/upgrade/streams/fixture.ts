@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
 import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
 import { until } from '../../../base/testing/until.ts'
@@ -17,7 +16,7 @@ import { RELEASES } from '../../../tools/rig/releases.ts'
 import { type Files, writeFiles } from '../fixture.ts'
 import { INPUTS, inputOf, linesOf, OUT, type Result } from './program.ts'
 
-export const STREAM_FIXTURES = fileURLToPath(new URL('fixtures/', import.meta.url))
+export const STREAM_FIXTURES = join(import.meta.dirname, 'fixtures/')
 
 export const STREAM_RELEASES = RELEASES.filter(({ format }) => format >= 2)
 

@@ -1,6 +1,6 @@
+import { join } from 'node:path'
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { ensureBuilt } from '../../../base/testing/build.ts'
 import { skip } from '../../../base/testing/skip.ts'
@@ -8,7 +8,7 @@ import { startCluster } from '../../../testing/start-cluster.ts'
 
 ensureBuilt()
 
-const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+const ROOT = join(import.meta.dirname, '../../../')
 const FILL = 'node cli/bin.cjs produce notes text --key k -b $BROKERS'
 const ALTER = 'node cli/bin.cjs topic alter notes --config cleanup.policy=compact -b $BROKERS'
 

@@ -1,14 +1,14 @@
 /** A worker of a job queue, in a process of its own. It rejects its first job. */
+import { join } from 'node:path'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { fileURLToPath } from 'node:url'
 import { ensureBuilt } from '../../../base/testing/build.ts'
 
 ensureBuilt()
 
 /** The program runs in the package's folder, where this name resolves by self-reference. */
 const LIBRARY = 'odradek/queue'
-const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+const ROOT = join(import.meta.dirname, '../../../')
 
 export function startMailWorker(brokers: readonly string[], reason: string) {
   const program = `

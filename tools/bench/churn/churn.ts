@@ -4,8 +4,8 @@
  * At the peak, it starts the service a second time, and kills and restarts a node. The death of a
  * node is a result, and ends the run.
  */
+import { join } from 'node:path'
 import { type ChildProcess, fork } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
 import type { ChurnCounts } from '../../rig/churn.ts'
 import { type ServerOptions, sleep } from '../../rig/processes.ts'
 import { ServerGroup, waitUntilInSync } from '../../rig/server-group.ts'
@@ -105,7 +105,7 @@ class ChurnRun {
   }
 
   async #churn(workload: Workload): Promise<void> {
-    const program = fileURLToPath(new URL('./generator.ts', import.meta.url))
+    const program = join(import.meta.dirname, 'generator.ts')
     const generator = fork(program, [this.#group.bootstrap, JSON.stringify(workload)])
     this.#generator = generator
     this.#service.measure()

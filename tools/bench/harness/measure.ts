@@ -2,10 +2,10 @@
  * Reads the server's CPU time and memory, and the machine's steal time, from the operating system.
  * Also provides a calibration loop that measures the machine's current speed.
  */
+import { join } from 'node:path'
 import { fork } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
-import { fileURLToPath } from 'node:url'
 import { crc32c } from '../../../base/crc32c.ts'
 import type { LoadJob, LoadResult } from '../clients/load-job.ts'
 
@@ -101,7 +101,7 @@ export interface Run extends LoadResult {
 const LOAD_LIMIT_MS = 180_000
 
 export async function runLoadProcess(job: LoadJob, pids: readonly number[]): Promise<Run> {
-  const child = fork(fileURLToPath(new URL('../clients/load.ts', import.meta.url)), {
+  const child = fork(join(import.meta.dirname, '../clients/load.ts'), {
     execArgv: ['--max-semi-space-size=16'],
   })
   const timer = setTimeout(() => child.kill('SIGKILL'), LOAD_LIMIT_MS)

@@ -1,10 +1,9 @@
 /** Measures the longest steps of the nodes' event loops, with step-probe.cts. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import type { Results } from './benchmark.ts'
 
-const PROBE = fileURLToPath(new URL('./step-probe.cts', import.meta.url))
+const PROBE = join(import.meta.dirname, 'step-probe.cts')
 const LONG_STEP_MS = 5
 
 const fileOf = (directory: string): string => join(directory, 'steps.txt')

@@ -12,8 +12,7 @@
  */
 
 import { execFile } from 'node:child_process'
-import { resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { resolve, join } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
 import { moduleIn } from '../../rig/checkouts.ts'
 import { startServer } from '../../rig/processes.ts'
@@ -33,11 +32,11 @@ interface Case {
   measure(root: string): Promise<number>
 }
 
-const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+const ROOT = join(import.meta.dirname, '../../../')
 const RATIO_MIN = 0.9
 const KEYS = 1_000_000
 const NEXMARK_SECONDS = 6
-const LIBRARY_WORK = fileURLToPath(new URL('../clients/library-work.ts', import.meta.url))
+const LIBRARY_WORK = join(import.meta.dirname, '../clients/library-work.ts')
 /** Import by package name, as an application would. */
 const PACKAGE = 'odradek/streams'
 /** The first import starts Node's loader, as an application's own code would. */

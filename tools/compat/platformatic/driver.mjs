@@ -4,7 +4,6 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
 import {
   Admin,
   Consumer,
@@ -299,7 +298,7 @@ async function member(topic, groupId) {
 
 async function groupStory(topic, group) {
   const members = [0, 1, 2].map(() => {
-    const script = fileURLToPath(import.meta.url)
+    const script = import.meta.filename
     const child = spawn(process.execPath, [script, 'member', topic, group])
     const one = { child, assigned: [] }
     createInterface({ input: child.stdout }).on('line', (line) => {

@@ -4,7 +4,6 @@
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { parseProto } from '../../../libraries/schemas/protobuf/parse.ts'
 import { COMPAT_SOURCES, REGISTRY_DRIVERS } from '../../rig/toolchains.ts'
 
@@ -53,7 +52,7 @@ export function wellKnownSource(python: string): string {
   ].join('\n')
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
+if (process.argv[1] === import.meta.filename) {
   const [python] = await REGISTRY_DRIVERS.python()
   writeFileSync(GENERATED_FILE, wellKnownSource(python!))
 }
