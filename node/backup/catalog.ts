@@ -100,9 +100,8 @@ export const readCatalog = (bucket: Bucket, name: BackupName): Promise<Catalog> 
 
 /** IDs sort by time: the UTC date and time, and then the milliseconds and a random part in hex. */
 export function newBackupId(nowMs: number, random: Random): string {
-  // The Swedish format is that of ISO 8601.
-  const style = { timeZone: 'UTC', dateStyle: 'short', timeStyle: 'medium' } as const
-  const text = new Intl.DateTimeFormat('sv-SE', style).format(nowMs)
+  const instant = Temporal.Instant.fromEpochMilliseconds(Math.floor(nowMs))
+  const text = instant.toString({ smallestUnit: 'second' })
   const time = text.replace(/\D/g, '').replace(/^\d{8}/, '$&-')
   const unique = (Math.floor(nowMs) % 1000) * 0x1000 + random.below(0x1000)
   return `${time}-${unique.toString(16).padStart(6, '0')}`

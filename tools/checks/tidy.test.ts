@@ -115,7 +115,6 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['libraries/streams/flow/tables/table.ts', 'node:buffer', 'isUtf8: pure'],
   ['libraries/streams/flow/flow.test.ts', 'Date', 'a type that JSON does not preserve'],
   ['libraries/streams/flow/calls/each.test.ts', 'Date', 'a type that JSON does not preserve'],
-  ['libraries/streams/time/calendar.ts', 'Date', 'counts the days of a date'],
   ['libraries/streams/flow/source-options.ts', 'Date', 'the type of an option'],
   ['base/crc32c.ts', 'node:zlib', 'synchronous and pure'],
   ['libraries/client/group/metadata-json.ts', 'node:zlib', 'synchronous and pure'],
@@ -315,7 +314,7 @@ const INSTALL_SCRIPTS: Readonly<Record<string, string>> = {
 
 const AMBIENT_NAMES = new RegExp(
   String.raw`(?<![\w.#'])(?:(Date|performance|setTimeout|setInterval|setImmediate|WeakRef)\b` +
-    String.raw`|(FinalizationRegistry|globalThis)\b|(Math\.random)\b` +
+    String.raw`|(FinalizationRegistry|globalThis)\b|(Math\.random|Temporal\.Now)\b` +
     String.raw`|(process\.(?:env|nextTick|hrtime|argv|stdin|stdout|stderr|exit|abort|kill|on|once` +
     String.raw`|memoryUsage|cpuUsage|uptime))\b)(?!\s*:)`,
   'g',

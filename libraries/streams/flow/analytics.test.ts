@@ -146,7 +146,14 @@ describe('calendar windows', () => {
     assert.deepEqual(hoursOf('week', MARCH_31_MS), [6 * 24, 7 * 24 - 1])
     assert.deepEqual(hoursOf('month', OCTOBER_27_MS), [26 * 24, 31 * 24 + 1])
     assert.deepEqual(hoursOf('year', MARCH_31_MS), [90 * 24, 366 * 24])
+    assert.equal(new Calendar('day', 'PST').periodAt(0).endMs, 8 * HOUR_MS)
     assert.throws(() => calendar('day', { timeZone: 'Prague', grace: 0 }), /timeZone must be/)
+  })
+
+  it('do not return to a day when the clocks are put back across midnight', () => {
+    const startMs = Date.parse('2006-10-29T00:00-02:30')
+    const day = new Calendar('day', 'America/St_Johns').periodAt(startMs + HOUR_MS / 2)
+    assert.deepEqual(day, { startMs, endMs: startMs + 25 * HOUR_MS })
   })
 
   it('close at their own end plus the grace period, and so does a window over them', async () => {

@@ -5,8 +5,6 @@ export type CalendarUnit = 'day' | 'week' | 'month' | 'year'
 
 const DAY_MS = 86_400_000
 const DAYS_MAX: Readonly<Record<CalendarUnit, number>> = { day: 1, week: 7, month: 31, year: 366 }
-/** The first day of 1970 was a Thursday, and weeks begin on Monday. */
-const FIRST_WEEKDAY = 3
 const KNOWN_PERIODS_MAX = 8
 
 interface Period {
@@ -20,8 +18,8 @@ export class Calendar {
   /** No period is longer, even where the clocks are put back. */
   readonly longestMs: number
   readonly #unit: CalendarUnit
-  readonly #format: Intl.DateTimeFormat
-  /** The periods that were used last. Finding one takes dozens of calls of `Intl`. */
+  readonly #timeZone: string
+  /** The periods that were used last, because each record needs several. */
   readonly #known: Period[] = []
 
   constructor(unit: CalendarUnit, timeZone: string) {
@@ -29,7 +27,7 @@ export class Calendar {
       throw new UserError(`a calendar window is a 'day', 'week', 'month' or 'year', not '${unit}'`)
     }
     this.#unit = unit
-    this.#format = formatIn(timeZone)
+    this.#timeZone = checkedZone(timeZone)
     this.name = `${unit}s in ${timeZone}`
     this.longestMs = (DAYS_MAX[unit] + 1) * DAY_MS
   }
@@ -39,42 +37,29 @@ export class Calendar {
     if (timeMs < 0) return { startMs: timeMs, endMs: 0 }
     if (timeMs > Number.MAX_SAFE_INTEGER / 2) return { startMs: timeMs, endMs: timeMs + 1 }
     for (const one of this.#known) if (one.startMs <= timeMs && timeMs < one.endMs) return one
-    const number = this.#numberAt(timeMs)
-    const period = {
-      startMs: this.#firstFrom(Math.max(0, timeMs - this.longestMs), timeMs, number),
-      endMs: this.#firstFrom(timeMs, timeMs + this.longestMs, number + 1),
-    }
+    const time = Temporal.Instant.fromEpochMilliseconds(Math.floor(timeMs))
+    const first = firstDayOf(this.#unit, time.toZonedDateTimeISO(this.#timeZone).toPlainDate())
+    const startOf = (count: number) =>
+      first.add({ [`${this.#unit}s`]: count }).toZonedDateTime(this.#timeZone).epochMilliseconds
+    // Where clocks are put back across midnight, a date recurs after the next period has begun.
+    const count = timeMs < startOf(1) ? 0 : 1
+    const period = { startMs: Math.max(0, startOf(count)), endMs: startOf(count + 1) }
     this.#known.unshift(period)
     this.#known.length = Math.min(this.#known.length, KNOWN_PERIODS_MAX)
     return period
   }
-
-  /** Returns the first time in [fromMs, toMs] whose period has at least a number. */
-  #firstFrom(fromMs: number, toMs: number, number: number): number {
-    let [lowMs, highMs] = [Math.floor(fromMs), Math.ceil(toMs)]
-    while (lowMs < highMs) {
-      const middleMs = Math.floor((lowMs + highMs) / 2)
-      if (this.#numberAt(middleMs) >= number) highMs = middleMs
-      else lowMs = middleMs + 1
-    }
-    return lowMs
-  }
-
-  /** Numbers the periods in ascending order. */
-  #numberAt(timeMs: number): number {
-    const [month, day, year] = this.#format.format(timeMs).split('/').map(Number)
-    if (this.#unit === 'year') return year!
-    if (this.#unit === 'month') return 12 * year! + month!
-    const days = Date.UTC(year!, month! - 1, day) / DAY_MS
-    return this.#unit === 'day' ? days : Math.floor((days + FIRST_WEEKDAY) / DAYS_MAX.week)
-  }
 }
 
-function formatIn(timeZone: string): Intl.DateTimeFormat {
+function firstDayOf(unit: CalendarUnit, date: Temporal.PlainDate): Temporal.PlainDate {
+  const day = { day: 1, week: date.dayOfWeek, month: date.day, year: date.dayOfYear }[unit]
+  return date.subtract({ days: day - 1 })
+}
+
+/** Returns the zone's IANA name. `Temporal` rejects the abbreviations that `Intl` knows. */
+function checkedZone(timeZone: string): string {
   try {
     // Without a time zone, `Intl` would use that of the machine.
-    const options = { year: 'numeric', month: 'numeric', day: 'numeric' } as const
-    return new Intl.DateTimeFormat('en-US', { ...options, timeZone: timeZone ?? '' })
+    return new Intl.DateTimeFormat('en', { timeZone: timeZone ?? '' }).resolvedOptions().timeZone
   } catch (cause) {
     const text = `timeZone must be a name such as 'Europe/Prague' or 'UTC', not '${timeZone}'`
     throw new UserError(text, 1, { cause })
