@@ -41,6 +41,11 @@ export interface DiskFile {
   isAtPath(sizeBytes: number): boolean
   /** Closes the file. Idempotent. No other call may be in flight or follow. */
   close(): void
+  /**
+   * Closes the file and ignores a failure, which would otherwise wrap a pending StorageError in a
+   * SuppressedError. Use `using` only in a block that syncs whatever it writes.
+   */
+  [Symbol.dispose](): void
 }
 
 export interface DiskEntry {

@@ -152,6 +152,9 @@ export class FolderDisk implements Disk {
       close: () => {
         if (!this.#hasEnded && this.#files.delete(file)) file.close()
       },
+      [Symbol.dispose]: () => {
+        if (!this.#hasEnded && this.#files.delete(file)) file[Symbol.dispose]()
+      },
     }
   }
 }

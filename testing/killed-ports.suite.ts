@@ -12,29 +12,25 @@ describe('testing: the ports of a killed node', function () {
 
   it('refuse connections, and are assigned to no other listener', async function () {
     if (process.platform !== 'linux') skip(this, 'only Linux can hold a closed port')
-    const cluster = await startCluster({ nodes: 3, schemaRegistry: true })
-    try {
-      const ports = cluster.nodes
-        .flatMap((node) => [node.bootstrap, node.schemaRegistryUrl])
-        .map((address) => Number(address.split(':').at(-1)))
-      for (const node of cluster.nodes) await node.kill()
-      // Linux chooses among about 7,000 ports.
-      for (let attempt = 0; attempt < 20_000; attempt++) {
-        const listener = await realNetwork.listen({ host, port: 0 }, accept)
-        const { port } = listener
-        await listener.close()
-        assert.ok(!ports.includes(port), `attempt ${attempt} was given port ${port}`)
-      }
-      for (const port of ports) {
-        await assert.rejects(
-          realNetwork.connect({ host, port, timeoutMs: 5000 }, accept),
-          /refused/i,
-        )
-      }
-      await Promise.all(cluster.nodes.map((node) => node.start()))
-    } finally {
-      await cluster.stop()
+    await using cluster = await startCluster({ nodes: 3, schemaRegistry: true })
+    const ports = cluster.nodes
+      .flatMap((node) => [node.bootstrap, node.schemaRegistryUrl])
+      .map((address) => Number(address.split(':').at(-1)))
+    for (const node of cluster.nodes) await node.kill()
+    // Linux chooses among about 7,000 ports.
+    for (let attempt = 0; attempt < 20_000; attempt++) {
+      const listener = await realNetwork.listen({ host, port: 0 }, accept)
+      const { port } = listener
+      await listener.close()
+      assert.ok(!ports.includes(port), `attempt ${attempt} was given port ${port}`)
     }
+    for (const port of ports) {
+      await assert.rejects(
+        realNetwork.connect({ host, port, timeoutMs: 5000 }, accept),
+        /refused/i,
+      )
+    }
+    await Promise.all(cluster.nodes.map((node) => node.start()))
   })
 
   it('are not held once the cluster has stopped', async () => {

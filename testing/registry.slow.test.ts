@@ -128,20 +128,16 @@ describe('http/registry: the REST API', () => {
   })
 
   it('validates the schema IDs of produced records', async () => {
-    const client = await connect({ brokers: cluster.brokers, log() {} })
-    try {
-      const configs = { 'confluent.value.schema.validation': 'true' }
-      await client.admin.createTopics(['checked'], { partitions: 1, configs })
-      const send = (value: Buffer | null) =>
-        client.send(topic('checked', { value: bytes }), { value })
-      const { id } = await clients[0]!.register('checked-value', record('Checked'))
-      await send(idFrame(id))
-      await send(null)
-      await assert.rejects(send(Buffer.from('{}')), /no schema ID/)
-      await assert.rejects(send(idFrame(1)), /not a version of subject/)
-    } finally {
-      await client.close()
-    }
+    await using client = await connect({ brokers: cluster.brokers, log() {} })
+    const configs = { 'confluent.value.schema.validation': 'true' }
+    await client.admin.createTopics(['checked'], { partitions: 1, configs })
+    const send = (value: Buffer | null) =>
+      client.send(topic('checked', { value: bytes }), { value })
+    const { id } = await clients[0]!.register('checked-value', record('Checked'))
+    await send(idFrame(id))
+    await send(null)
+    await assert.rejects(send(Buffer.from('{}')), /no schema ID/)
+    await assert.rejects(send(idFrame(1)), /not a version of subject/)
   })
 
   it('keeps every acknowledged ID through the loss of each node', async () => {

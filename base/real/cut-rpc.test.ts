@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync, mkdtempDisposableSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Rpc, RpcError, RpcStream, RpcStreamHandler } from '../rpc.ts'
@@ -134,15 +134,12 @@ describe('base/real/cut-rpc', () => {
   })
 
   it('reads the blocked addresses from a file', () => {
-    const folder = mkdtempSync(join(tmpdir(), 'odradek-'))
-    try {
-      const file = join(folder, 'cuts')
-      assert.equal(new CutList(file).has('node:2'), false)
-      writeFileSync(file, 'node:1\nnode:2\n')
-      assert.equal(new CutList(file).has('node:2'), true)
-      assert.equal(new CutList(file).has('node:3'), false)
-    } finally {
-      rmSync(folder, { recursive: true })
-    }
+    using scratch = mkdtempDisposableSync(join(tmpdir(), 'odradek-'))
+    const folder = scratch.path
+    const file = join(folder, 'cuts')
+    assert.equal(new CutList(file).has('node:2'), false)
+    writeFileSync(file, 'node:1\nnode:2\n')
+    assert.equal(new CutList(file).has('node:2'), true)
+    assert.equal(new CutList(file).has('node:3'), false)
   })
 })

@@ -181,6 +181,14 @@ class RealFile implements DiskFile {
     attempt(this.path, 'close', () => fs.closeSync(this.#fd))
   }
 
+  [Symbol.dispose](): void {
+    try {
+      this.close()
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+    }
+  }
+
   #checkOpen(): void {
     assert(!this.#isClosed, 'the file is open')
   }

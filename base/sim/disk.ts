@@ -502,6 +502,10 @@ class SimFile implements DiskFile {
     this.#disk.closed(this)
   }
 
+  [Symbol.dispose](): void {
+    this.close()
+  }
+
   #checkWritable(action: StorageOperation): void {
     this.#checkOpen(action)
     if (!this.#isWritable) throw new StorageError('UNKNOWN', this.path, action)

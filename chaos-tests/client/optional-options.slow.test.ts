@@ -63,43 +63,35 @@ describe('an optional option', () => {
   })
 
   it('can be undefined in the client', async () => {
-    const client = await connect({ ...unset('ClientOptions'), ...access })
-    try {
-      await client.admin.createTopics(['more'], unset('CreateTopicsOptions'))
-      const producer = client.transactional('writer', unset('TransactionalOptions'))
-      await producer.transaction((tx) => tx.send(numbers, { key: 'a', value: 1 }))
-      await client.send(words, { value: 'one' })
-      // These lines compile only if the handler's value has the types of both topics.
-      const values: (number | string | null)[] = []
-      const options = { ...unset('ConsumeOptions'), group: 'both' }
-      const consumer = await client.consume([numbers, words], options, ({ value }) => {
-        // @ts-expect-error
-        value satisfies number | null
-        values.push(value)
-      })
-      await until('both records arrive', () => values.length === 2)
-      await consumer.close()
-      await client.admin.resetOffsets('both', { ...unset('ResetOptions'), to: 'earliest' })
-      for await (const { value } of client.read(numbers, unset('ReadOptions'))) {
-        assert.equal(value, 1)
-        break
-      }
-    } finally {
-      await client.close()
+    await using client = await connect({ ...unset('ClientOptions'), ...access })
+    await client.admin.createTopics(['more'], unset('CreateTopicsOptions'))
+    const producer = client.transactional('writer', unset('TransactionalOptions'))
+    await producer.transaction((tx) => tx.send(numbers, { key: 'a', value: 1 }))
+    await client.send(words, { value: 'one' })
+    // These lines compile only if the handler's value has the types of both topics.
+    const values: (number | string | null)[] = []
+    const options = { ...unset('ConsumeOptions'), group: 'both' }
+    const consumer = await client.consume([numbers, words], options, ({ value }) => {
+      // @ts-expect-error
+      value satisfies number | null
+      values.push(value)
+    })
+    await until('both records arrive', () => values.length === 2)
+    await consumer.close()
+    await client.admin.resetOffsets('both', { ...unset('ResetOptions'), to: 'earliest' })
+    for await (const { value } of client.read(numbers, unset('ReadOptions'))) {
+      assert.equal(value, 1)
+      break
     }
   })
 
   it('can be undefined in a queue', async () => {
-    const jobs = queue('jobs', string, { ...unset('QueueOptions'), ...access })
-    try {
-      const done: string[] = []
-      await jobs.add('job', unset('AddOptions'))
-      await jobs.schedule('tick', { ...unset('ScheduleOptions'), every: '1h' }, 'tick')
-      await jobs.work(unset('WorkOptions'), async (job) => void done.push(job))
-      await until('the job runs', () => done.includes('job'))
-    } finally {
-      await jobs.close()
-    }
+    await using jobs = queue('jobs', string, { ...unset('QueueOptions'), ...access })
+    const done: string[] = []
+    await jobs.add('job', unset('AddOptions'))
+    await jobs.schedule('tick', { ...unset('ScheduleOptions'), every: '1h' }, 'tick')
+    await jobs.work(unset('WorkOptions'), async (job) => void done.push(job))
+    await until('the job runs', () => done.includes('job'))
   })
 
   it('can be undefined in a codec', async () => {

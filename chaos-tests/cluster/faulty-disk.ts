@@ -191,6 +191,10 @@ class FaultyFile implements DiskFile {
   close(): void {
     this.#file.close()
   }
+
+  [Symbol.dispose](): void {
+    this.#file[Symbol.dispose]()
+  }
 }
 
 export class FaultyDisk implements Disk {

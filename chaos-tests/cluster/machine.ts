@@ -5,17 +5,7 @@
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { randomBytes, randomUUID } from 'node:crypto'
-import {
-  appendFileSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statfsSync,
-  writeFileSync,
-} from 'node:fs'
+import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statfsSync, writeFileSync, mkdtempDisposableSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 // Its exit handler must run first, to kill the users of our mounts.
@@ -56,16 +46,13 @@ export function whyNot(ability: Ability): string | undefined {
 
 const PROBES: Readonly<Record<Ability, () => void>> = {
   mounts: () => {
-    const folder = mkdtempSync(join(tmpdir(), 'odradek-probe-'))
+    using scratch = mkdtempDisposableSync(join(tmpdir(), 'odradek-probe-'))
+    const folder = scratch.path
+    const disk = new LoopDisk(join(folder, 'image'), join(folder, 'mounted'), 16)
     try {
-      const disk = new LoopDisk(join(folder, 'image'), join(folder, 'mounted'), 16)
-      try {
-        disk.powerOff()
-      } finally {
-        disk.remove()
-      }
+      disk.powerOff()
     } finally {
-      rmSync(folder, { recursive: true, force: true })
+      disk.remove()
     }
   },
   cgroups: () => new ControlGroup('probe').remove(),

@@ -206,31 +206,27 @@ describe('operations/schema-registry: three nodes', function () {
       'confluent.value.schema.validation': 'true',
     }
     for (const compression of ['none', 'gzip'] as const) {
-      const client = await connect({ brokers: cluster.group.bootstrap, compression, log() {} })
-      try {
-        if (compression === 'none')
-          await client.admin.createTopics(['t'], { partitions: 3, configs })
-        const target = topic('t', { key: bytes, value: bytes })
-        const valid = { key: frames.key[0]!, value: frames.value[0]! }
-        for (const part of ['key', 'value'] as const) {
-          const send = (payload: Buffer | null, header?: Buffer) => {
-            const headers = header && { [`__${part}_schema_id`]: header }
-            return client.send(target, { ...valid, [part]: payload, ...(headers && { headers }) })
-          }
-          await send(null)
-          await assert.rejects(send(data), new RegExp(`${part} has no schema ID`))
-          for (const own of frames[part]) {
-            await send(Buffer.concat([own, data]))
-            await send(data, own)
-          }
-          for (const other of [...frames[part === 'key' ? 'value' : 'key'], idFrame(999)]) {
-            await assert.rejects(send(Buffer.concat([other, data])), /not a version of subject/)
-            // Deserializers prefer the header, so a valid prefix must not outweigh it.
-            await assert.rejects(send(valid[part], other), /not a version of subject/)
-          }
+      await using client = await connect({ brokers: cluster.group.bootstrap, compression, log() {} })
+      if (compression === 'none')
+        await client.admin.createTopics(['t'], { partitions: 3, configs })
+      const target = topic('t', { key: bytes, value: bytes })
+      const valid = { key: frames.key[0]!, value: frames.value[0]! }
+      for (const part of ['key', 'value'] as const) {
+        const send = (payload: Buffer | null, header?: Buffer) => {
+          const headers = header && { [`__${part}_schema_id`]: header }
+          return client.send(target, { ...valid, [part]: payload, ...(headers && { headers }) })
         }
-      } finally {
-        await client.close()
+        await send(null)
+        await assert.rejects(send(data), new RegExp(`${part} has no schema ID`))
+        for (const own of frames[part]) {
+          await send(Buffer.concat([own, data]))
+          await send(data, own)
+        }
+        for (const other of [...frames[part === 'key' ? 'value' : 'key'], idFrame(999)]) {
+          await assert.rejects(send(Buffer.concat([other, data])), /not a version of subject/)
+          // Deserializers prefer the header, so a valid prefix must not outweigh it.
+          await assert.rejects(send(valid[part], other), /not a version of subject/)
+        }
       }
     }
   })

@@ -1,6 +1,6 @@
 /** Checks that no result is lost when a commit is incomplete or an input is held up. */
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempDisposableSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -165,23 +165,20 @@ describe('an interrupted application', () => {
         .leftLookup(rows, (_, row) => row ?? 0)
         .to(out)
     })
-    const state = mkdtempSync(join(tmpdir(), 'odradek-'))
-    try {
-      await producer.send('rows', [{ ...record(1), key: Buffer.from('other') }])
-      await producer.send('in', [record(2)])
-      await using first = await priced.start({ ...atLeastOnce(), state })
-      await client.read('out', 1)
-      await first.close()
-      await producer.send('in', [record(3), record(5)])
-      await producer.send('rows', [record(4, 0, 7)])
-      await limit('out', 1)
-      await assert.rejects(async () => (await priced.start({ ...atLeastOnce(), state })).finished)
-      await limit('out', 1_000_000)
-      await using _ = await priced.start({ ...atLeastOnce(), state: join(state, 'empty') })
-      assert.deepEqual((await client.read('out', 2))[1], ['k', 0])
-    } finally {
-      rmSync(state, { recursive: true, force: true })
-    }
+    using scratch = mkdtempDisposableSync(join(tmpdir(), 'odradek-'))
+    const state = scratch.path
+    await producer.send('rows', [{ ...record(1), key: Buffer.from('other') }])
+    await producer.send('in', [record(2)])
+    await using first = await priced.start({ ...atLeastOnce(), state })
+    await client.read('out', 1)
+    await first.close()
+    await producer.send('in', [record(3), record(5)])
+    await producer.send('rows', [record(4, 0, 7)])
+    await limit('out', 1)
+    await assert.rejects(async () => (await priced.start({ ...atLeastOnce(), state })).finished)
+    await limit('out', 1_000_000)
+    await using _ = await priced.start({ ...atLeastOnce(), state: join(state, 'empty') })
+    assert.deepEqual((await client.read('out', 2))[1], ['k', 0])
   })
 
   for (const shape of ['after keyBy', 'of two topics']) {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { readdirSync, mkdtempDisposableSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { ensureBuilt } from '../../base/testing/build.ts'
@@ -12,12 +12,9 @@ const bundlesIn = (root: string) =>
 
 describe('cli/deploy/package-copy', () => {
   it('copies the bundles that a node loads only on demand', () => {
-    const target = mkdtempSync(join(tmpdir(), 'odradek-copy-'))
-    try {
-      copyPackage(target)
-      assert.deepEqual(bundlesIn(target), bundlesIn(PACKAGE_ROOT))
-    } finally {
-      rmSync(target, { recursive: true })
-    }
+    using scratch = mkdtempDisposableSync(join(tmpdir(), 'odradek-copy-'))
+    const target = scratch.path
+    copyPackage(target)
+    assert.deepEqual(bundlesIn(target), bundlesIn(PACKAGE_ROOT))
   })
 })

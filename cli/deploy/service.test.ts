@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdirSync, mkdtempDisposableSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempDisposableSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { skip } from '../../base/testing/skip.ts'
@@ -31,27 +31,24 @@ describe('cli/deploy/service', () => {
   })
 
   it("installs a node's folder, unless that would leave its data behind", () => {
-    const dir = mkdtempSync(join(tmpdir(), 'odradek-service-'))
-    try {
-      initCluster(['2=10.0.0.2'], { dir, days: '1' })
-      const [files, folder] = [new ServiceFiles('odradek-2'), join(dir, 'node-2')]
-      const written = new Map(files.filesFrom(folder))
-      const load = (text: string) => loadSettings({ file: { path: 'server.properties', text } })
-      const settings = load(written.get(files.settingsFile)!)
-      assert.match(written.get(settings.text('ssl.keystore.location'))!, /PRIVATE KEY/)
-      assert.match(written.get(settings.text('ssl.truststore.location'))!, /CERTIFICATE/)
-      assert.match(written.get(settings.text('secrets.key.file'))!, /^\S{44}$/m)
-      const install = (installed?: string) => () =>
-        expectSameData(folder, { files, settings }, installed ? load(installed) : undefined)
-      install()()
-      writeFileSync(join(dir, 'meta.properties'), '')
-      assert.throws(install(`node.id=2\nlog.dirs=${dir}`), /set log\.dirs/)
-      mkdirSync(join(folder, 'data'))
-      writeFileSync(join(folder, 'data/meta.properties'), '')
-      assert.throws(install(), /set log\.dirs/)
-    } finally {
-      rmSync(dir, { recursive: true })
-    }
+    using scratch = mkdtempDisposableSync(join(tmpdir(), 'odradek-service-'))
+    const dir = scratch.path
+    initCluster(['2=10.0.0.2'], { dir, days: '1' })
+    const [files, folder] = [new ServiceFiles('odradek-2'), join(dir, 'node-2')]
+    const written = new Map(files.filesFrom(folder))
+    const load = (text: string) => loadSettings({ file: { path: 'server.properties', text } })
+    const settings = load(written.get(files.settingsFile)!)
+    assert.match(written.get(settings.text('ssl.keystore.location'))!, /PRIVATE KEY/)
+    assert.match(written.get(settings.text('ssl.truststore.location'))!, /CERTIFICATE/)
+    assert.match(written.get(settings.text('secrets.key.file'))!, /^\S{44}$/m)
+    const install = (installed?: string) => () =>
+      expectSameData(folder, { files, settings }, installed ? load(installed) : undefined)
+    install()()
+    writeFileSync(join(dir, 'meta.properties'), '')
+    assert.throws(install(`node.id=2\nlog.dirs=${dir}`), /set log\.dirs/)
+    mkdirSync(join(folder, 'data'))
+    writeFileSync(join(folder, 'data/meta.properties'), '')
+    assert.throws(install(), /set log\.dirs/)
   })
 
   it("keeps the installed keys, unless they are another cluster's", () => {
@@ -80,16 +77,13 @@ describe('cli/deploy/service', () => {
   })
 
   it("rejects another node's directory", () => {
-    const directory = mkdtempSync(join(tmpdir(), 'odradek-service-'))
-    try {
-      const id = 'Zm9vYmFyYmF6cXV4cXV1eA'
-      const lines = ['version=1', 'node.id=1', `cluster.id=${id}`, `directory.id=${id}`]
-      writeFileSync(join(directory, 'meta.properties'), withChecksum(lines))
-      check(`node.id=1\nlog.dirs=${directory}`)
-      assert.throws(() => check(`node.id=2\nlog.dirs=${directory}`), /belongs to node 1/)
-    } finally {
-      rmSync(directory, { recursive: true })
-    }
+    using scratch = mkdtempDisposableSync(join(tmpdir(), 'odradek-service-'))
+    const directory = scratch.path
+    const id = 'Zm9vYmFyYmF6cXV4cXV1eA'
+    const lines = ['version=1', 'node.id=1', `cluster.id=${id}`, `directory.id=${id}`]
+    writeFileSync(join(directory, 'meta.properties'), withChecksum(lines))
+    check(`node.id=1\nlog.dirs=${directory}`)
+    assert.throws(() => check(`node.id=2\nlog.dirs=${directory}`), /belongs to node 1/)
   })
 
   it('rejects a directory that the unit hides', () => {

@@ -106,13 +106,9 @@ export class MetadataFiles implements RepairPeers {
       if (position < 0 || !files.some((file) => file.name === name)) {
         throw new RpcError('unavailable', `no metadata file ${name} with position ${position}`)
       }
-      const file = disk.open(`${directory}/${name}`, 'read')
-      try {
-        const chunk = Buffer.alloc(Math.max(0, Math.min(CHUNK_BYTES, file.size() - position)))
-        return { version, data: chunk.subarray(0, readAround(file, chunk, position)) }
-      } finally {
-        file.close()
-      }
+      using file = disk.open(`${directory}/${name}`, 'read')
+      const chunk = Buffer.alloc(Math.max(0, Math.min(CHUNK_BYTES, file.size() - position)))
+      return { version, data: chunk.subarray(0, readAround(file, chunk, position)) }
     } catch (error) {
       throw error instanceof StorageError ? new RpcError('unavailable', error.message) : error
     }

@@ -3,7 +3,7 @@
  * can be resolved. `tools/release/bundling.slow.test.ts` does the same with esbuild.
  */
 import assert from 'node:assert/strict'
-import { copyFileSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
+import { copyFileSync, renameSync, mkdtempDisposableSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { startCluster } from '../../testing/cluster.ts'
@@ -27,16 +27,13 @@ export async function checkBundlers(report: Report, folder: string): Promise<voi
       await report.check(
         `package: the libraries in a .${extension} bundle of ${bundler}`,
         async () => {
-          const output = mkdtempSync(join(tmpdir(), 'odradek-bundle-'))
-          try {
-            await must(process.execPath, ['bundle.mjs', bundler, extension, output], {
-              cwd: folder,
-            })
-            assert.equal(await outputOf(`main.${extension}`, output, folder), 'ok\n')
-            return undefined
-          } finally {
-            rmSync(output, { recursive: true })
-          }
+          using scratch = mkdtempDisposableSync(join(tmpdir(), 'odradek-bundle-'))
+          const output = scratch.path
+          await must(process.execPath, ['bundle.mjs', bundler, extension, output], {
+            cwd: folder,
+          })
+          assert.equal(await outputOf(`main.${extension}`, output, folder), 'ok\n')
+          return undefined
         },
       )
     }

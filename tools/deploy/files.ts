@@ -1,6 +1,6 @@
 /** Checks that need no cluster: the systemd unit and the Prometheus files. */
 
-import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempDisposableSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { checkReleasedAlerts } from './released-alerts.ts'
@@ -33,12 +33,9 @@ export async function checkFiles(report: Report): Promise<void> {
 }
 
 export async function inTemporary<T>(work: (directory: string) => Promise<T>): Promise<T> {
-  const directory = mkdtempSync(join(tmpdir(), 'odradek-check-'))
-  try {
-    return await work(directory)
-  } finally {
-    rmSync(directory, { recursive: true, force: true })
-  }
+  using scratch = mkdtempDisposableSync(join(tmpdir(), 'odradek-check-'))
+  const directory = scratch.path
+  return await work(directory)
 }
 
 /** Checks the Prometheus files in the layout that the container's two mounts create. */

@@ -4,7 +4,7 @@
  */
 
 import { execFile, spawn } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, statSync, writeFileSync, mkdtempDisposableSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -35,23 +35,20 @@ const BUILT = /^dist\/(node\/(console\/.*|[^/]+(?<!\.js|\.v8))|libraries\/[^/]+|
 const FORBIDDEN = /\.test\.|\.map$|tsbuildinfo/
 
 export async function checkPackage(report: Report): Promise<void> {
-  const folder = mkdtempSync(join(tmpdir(), 'odradek-package-'))
-  try {
-    const isInstalled = await report.check('package: packed, and installed without scripts', () =>
-      install(folder),
-    )
-    if (!isInstalled) return
-    await report.check('package: publint', () => lint(folder))
-    const tarball = join(folder, readdirSync(folder).find((name) => name.endsWith('.tgz'))!)
-    await checkTestRunners(report, join(folder, 'runners'), [...INSTALL_FLAGS, tarball])
-    await report.check('package: installed from a repository', () => installFromGit(folder))
-    await report.check('package: odradek dev and odradek/testing', async () => {
-      await importTesting(process.execPath, folder)
-      return dev(process.execPath, folder, await freeDevPort(DEV_NODES))
-    })
-  } finally {
-    rmSync(folder, { recursive: true, force: true })
-  }
+  using scratch = mkdtempDisposableSync(join(tmpdir(), 'odradek-package-'))
+  const folder = scratch.path
+  const isInstalled = await report.check('package: packed, and installed without scripts', () =>
+    install(folder),
+  )
+  if (!isInstalled) return
+  await report.check('package: publint', () => lint(folder))
+  const tarball = join(folder, readdirSync(folder).find((name) => name.endsWith('.tgz'))!)
+  await checkTestRunners(report, join(folder, 'runners'), [...INSTALL_FLAGS, tarball])
+  await report.check('package: installed from a repository', () => installFromGit(folder))
+  await report.check('package: odradek dev and odradek/testing', async () => {
+    await importTesting(process.execPath, folder)
+    return dev(process.execPath, folder, await freeDevPort(DEV_NODES))
+  })
 }
 
 async function install(folder: string): Promise<string> {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { readFileSync, mkdtempDisposableSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
@@ -14,16 +14,13 @@ const GZIPPED_BYTES_MAX = 120_000
 
 describe('tools/release/console', () => {
   it('bundles the console into at most 120 KB gzipped, with the licences', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'odradek-console-'))
-    try {
-      await writeConsole(ROOT, folder)
-      const files = [...CONSOLE_FILES.values()].map(([name]) => readFileSync(join(folder, name)))
-      const sizeBytes = files.reduce((sum, file) => sum + gzipSync(file).length, 0)
-      assert.ok(sizeBytes <= GZIPPED_BYTES_MAX, `${sizeBytes} bytes`)
-      assert.match(readFileSync(join(folder, 'licences.txt'), 'utf8'), /^uplot .*: MIT$/m)
-    } finally {
-      rmSync(folder, { recursive: true, force: true })
-    }
+    using scratch = mkdtempDisposableSync(join(tmpdir(), 'odradek-console-'))
+    const folder = scratch.path
+    await writeConsole(ROOT, folder)
+    const files = [...CONSOLE_FILES.values()].map(([name]) => readFileSync(join(folder, name)))
+    const sizeBytes = files.reduce((sum, file) => sum + gzipSync(file).length, 0)
+    assert.ok(sizeBytes <= GZIPPED_BYTES_MAX, `${sizeBytes} bytes`)
+    assert.match(readFileSync(join(folder, 'licences.txt'), 'utf8'), /^uplot .*: MIT$/m)
   })
 
   it('serves the built files with their policy, compressed and revalidated', async () => {

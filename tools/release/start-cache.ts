@@ -7,7 +7,7 @@
  */
 import { execFileSync, fork } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync, mkdtempDisposableSync } from 'node:fs'
 import { createRequire, Module } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
@@ -31,26 +31,23 @@ const scriptOf = (program: string): Script =>
  * in a sandbox without sockets.
  */
 export async function recordStartCache(program: string, path: string): Promise<Buffer | undefined> {
-  const cwd = mkdtempSync(join(tmpdir(), 'odradek-build-'))
-  try {
-    writeFileSync(join(cwd, 'program.cjs'), program)
-    writeFileSync(join(cwd, 'node.properties'), SETTINGS)
-    const child = fork(THIS_FILE, [path], {
-      cwd,
-      // Other variables could override the settings. V8 accepts a cache only under the same flags.
-      env: { NODE_OPTIONS: process.env['NODE_OPTIONS'] },
-      stdio: 'ignore',
-      timeout: TIMEOUT_MS,
-      killSignal: 'SIGKILL',
-    })
-    // A node reports to its parent when it is ready.
-    child.once('message', () => child.send('save', () => {}))
-    const [code] = await once(child, 'exit')
-    const file = join(cwd, 'program.v8')
-    return code === 0 && existsSync(file) ? readFileSync(file) : undefined
-  } finally {
-    rmSync(cwd, { recursive: true, force: true })
-  }
+  using scratch = mkdtempDisposableSync(join(tmpdir(), 'odradek-build-'))
+  const cwd = scratch.path
+  writeFileSync(join(cwd, 'program.cjs'), program)
+  writeFileSync(join(cwd, 'node.properties'), SETTINGS)
+  const child = fork(THIS_FILE, [path], {
+    cwd,
+    // Other variables could override the settings. V8 accepts a cache only under the same flags.
+    env: { NODE_OPTIONS: process.env['NODE_OPTIONS'] },
+    stdio: 'ignore',
+    timeout: TIMEOUT_MS,
+    killSignal: 'SIGKILL',
+  })
+  // A node reports to its parent when it is ready.
+  child.once('message', () => child.send('save', () => {}))
+  const [code] = await once(child, 'exit')
+  const file = join(cwd, 'program.v8')
+  return code === 0 && existsSync(file) ? readFileSync(file) : undefined
 }
 
 /** Returns a cache of all functions, from a child process, which has the default V8 flags. */

@@ -77,13 +77,9 @@ async function write(disk: Disk, directory: string, mark: RunMark): Promise<void
 /** Empties the mark instead of deleting it, so the next start still sees that a node ran here. */
 async function erase(disk: Disk, path: string): Promise<void> {
   if (!disk.exists(path)) return
-  const file = disk.open(path, 'write')
-  try {
-    await file.truncate(0)
-    await file.sync()
-  } finally {
-    file.close()
-  }
+  using file = disk.open(path, 'write')
+  await file.truncate(0)
+  await file.sync()
 }
 
 type Registered = Pick<BrokerImage, 'epoch' | 'incarnationId' | 'diskGeneration'>

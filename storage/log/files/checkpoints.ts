@@ -138,13 +138,9 @@ export async function writeRebuildable(disk: Disk, path: string, text: string): 
 
 /** Creates the file synchronously and resolves once its content is durable. */
 async function makeSynced(disk: Disk, path: string, content: Buffer): Promise<void> {
-  const file = disk.open(path, 'new')
-  try {
-    file.write(content, 0, content.length, 0)
-    await file.sync()
-  } finally {
-    file.close()
-  }
+  using file = disk.open(path, 'new')
+  file.write(content, 0, content.length, 0)
+  await file.sync()
 }
 
 export interface CheckedText {

@@ -106,13 +106,9 @@ export function readOrGarbage(
     if (error instanceof StorageError && error.code === 'ENOENT') return undefined
     if (!isUnreadable(error)) throw error
   }
-  const file = disk.open(path, 'read')
-  try {
-    const bytes = Buffer.alloc(file.size())
-    return bytes.subarray(0, readAround(file, bytes, 0, onUnreadable))
-  } finally {
-    file.close()
-  }
+  using file = disk.open(path, 'read')
+  const bytes = Buffer.alloc(file.size())
+  return bytes.subarray(0, readAround(file, bytes, 0, onUnreadable))
 }
 
 /**

@@ -53,19 +53,15 @@ export async function writeManifest(
   const bytes = Buffer.alloc(Math.ceil(text.length / BLOCK_BYTES) * BLOCK_BYTES, ' ')
   bytes.write(text, 'latin1')
   for (const name of MANIFEST_FILES) {
-    const file = disk.open(`${directory}/${name}`, 'write')
-    try {
-      // Extend the file first, so that a full disk cannot leave a partly written manifest.
-      const size = Math.max(bytes.length, FILE_BYTES_MIN)
-      if (size > file.size()) {
-        const padding = Buffer.alloc(size - file.size(), ' ')
-        file.write(padding, 0, padding.length, file.size())
-      }
-      file.write(bytes, 0, bytes.length, 0)
-      await file.sync()
-    } finally {
-      file.close()
+    using file = disk.open(`${directory}/${name}`, 'write')
+    // Extend the file first, so that a full disk cannot leave a partly written manifest.
+    const size = Math.max(bytes.length, FILE_BYTES_MIN)
+    if (size > file.size()) {
+      const padding = Buffer.alloc(size - file.size(), ' ')
+      file.write(padding, 0, padding.length, file.size())
     }
+    file.write(bytes, 0, bytes.length, 0)
+    await file.sync()
   }
 }
 

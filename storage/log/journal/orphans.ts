@@ -54,11 +54,7 @@ function pathOf(folder: string, { baseOffset }: Entry): string {
 
 function isStored(disk: Disk, path: string, { position, bytes }: Entry): boolean {
   if (!disk.exists(path)) return false
-  const file = disk.open(path, 'read')
-  try {
-    const stored = Buffer.alloc(bytes.length)
-    return readAround(file, stored, position) === stored.length && stored.equals(bytes)
-  } finally {
-    file.close()
-  }
+  using file = disk.open(path, 'read')
+  const stored = Buffer.alloc(bytes.length)
+  return readAround(file, stored, position) === stored.length && stored.equals(bytes)
 }

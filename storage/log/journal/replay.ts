@@ -124,13 +124,9 @@ export async function trimJournal(
 ): Promise<void> {
   for (const path of JOURNAL_FILES.map((name) => `${directory}/${name}`)) {
     if (!disk.exists(path)) continue
-    const file = disk.open(path, 'write')
-    try {
-      await file.truncate(Math.min(file.size(), usedBytes.get(path) ?? 0))
-      await file.sync()
-    } finally {
-      file.close()
-    }
+    using file = disk.open(path, 'write')
+    await file.truncate(Math.min(file.size(), usedBytes.get(path) ?? 0))
+    await file.sync()
   }
 }
 

@@ -40,16 +40,12 @@ export class StaleEntries {
     const path = journalPath(this.#directory, generation)
     if (this.#ends[index]! <= from) return
     if (this.#disk.exists(path)) {
-      const file = this.#disk.open(path, 'write')
-      try {
-        const end = Math.min(this.#ends[index]!, file.size())
-        for (let at = from; at < end; at += SYNC_BYTES) {
-          if (isStopped()) return
-          fill(file, at, Math.min(end, at + SYNC_BYTES))
-          await file.sync()
-        }
-      } finally {
-        file.close()
+      using file = this.#disk.open(path, 'write')
+      const end = Math.min(this.#ends[index]!, file.size())
+      for (let at = from; at < end; at += SYNC_BYTES) {
+        if (isStopped()) return
+        fill(file, at, Math.min(end, at + SYNC_BYTES))
+        await file.sync()
       }
     }
     this.#ends[index] = from

@@ -150,13 +150,9 @@ async function scanSalvage(state: LogState, visit: VisitBatch): Promise<boolean>
 
 /** Reads a piece without verifying it again. Throws StorageError. */
 export function readSalvage(state: LogState, { position, sizeBytes }: SalvagedPiece): Buffer {
-  const file = state.deps.disk.open(pathOf(state), 'read')
-  try {
-    const bytes = Buffer.allocUnsafe(sizeBytes)
-    return bytes.subarray(0, file.read(bytes, 0, sizeBytes, position))
-  } finally {
-    file.close()
-  }
+  using file = state.deps.disk.open(pathOf(state), 'read')
+  const bytes = Buffer.allocUnsafe(sizeBytes)
+  return bytes.subarray(0, file.read(bytes, 0, sizeBytes, position))
 }
 
 /**

@@ -112,12 +112,8 @@ function renameForeignDirectory(state: LogState, path: string): void {
 export async function syncFile(state: LogState, path: string): Promise<void> {
   const { disk } = state.deps
   if (!disk.exists(path)) return
-  const file = disk.open(path, 'write')
-  try {
-    await file.sync()
-  } finally {
-    file.close()
-  }
+  using file = disk.open(path, 'write')
+  await file.sync()
 }
 
 /**

@@ -416,15 +416,11 @@ export class LogStore {
   async #makeDurable(parent: LogDirectory, directory: string, isFound: boolean): Promise<void> {
     const { disk } = this.#deps
     const text = isFound ? readTopicIdFile(disk, directory) : undefined
-    const metadata = disk.open(`${directory}/${PARTITION_METADATA}`, 'write')
-    try {
-      if (text !== undefined && parseTopicId(text) !== undefined) {
-        await rewrite({ disk, gate: parent.gate }, metadata, Buffer.from(text), 0)
-      }
-      await allOf([metadata.sync(), parent.syncNames()])
-    } finally {
-      metadata.close()
+    using metadata = disk.open(`${directory}/${PARTITION_METADATA}`, 'write')
+    if (text !== undefined && parseTopicId(text) !== undefined) {
+      await rewrite({ disk, gate: parent.gate }, metadata, Buffer.from(text), 0)
     }
+    await allOf([metadata.sync(), parent.syncNames()])
   }
 
   /** Takes a log offline but keeps its files, exempt from retention and compaction. */

@@ -128,13 +128,9 @@ async function copyTopicId(state: LogState, target: string): Promise<void> {
   const { disk } = deps
   const text = readOrGarbage(disk, `${directory}/${PARTITION_METADATA}`)
   if (text === undefined) return
-  const file = disk.open(`${target}/${PARTITION_METADATA}`, 'new')
-  try {
-    file.write(text, 0, text.length, 0)
-    await file.sync()
-  } finally {
-    file.close()
-  }
+  using file = disk.open(`${target}/${PARTITION_METADATA}`, 'new')
+  file.write(text, 0, text.length, 0)
+  await file.sync()
 }
 
 /** Copies part of one segment. Returns false if the copy was cancelled. */
@@ -145,32 +141,28 @@ async function copyPart(
   isWanted: () => boolean,
   isLossy: boolean,
 ): Promise<boolean> {
-  const target = disk.open(`${directory}/${segmentName(baseOffset)}${LOG_SUFFIX}`, 'new')
-  try {
-    const piece = Buffer.allocUnsafeSlow(Math.min(PIECE_BYTES, endPosition - position))
-    let unsyncedBytes = 0
-    for (let from = position; from < endPosition;) {
-      const wanted = Math.min(piece.length, endPosition - from)
-      const length = await segment.readAsync(piece, 0, wanted, from)
-      if (!isWanted()) return false
-      if (!isLossy) segment.checkReadable(position)
-      if (length === 0 && isLossy) {
-        await target.sync()
-        break
-      }
-      if (length === 0) {
-        integrity.suspect(segment)
-        throw new StorageError('EIO', segment.file.path, { text: 'read the end of' })
-      }
-      target.write(piece, 0, length, from - position)
-      from += length
-      unsyncedBytes += length
-      if (unsyncedBytes < SYNC_BYTES && from < endPosition) continue
+  using target = disk.open(`${directory}/${segmentName(baseOffset)}${LOG_SUFFIX}`, 'new')
+  const piece = Buffer.allocUnsafeSlow(Math.min(PIECE_BYTES, endPosition - position))
+  let unsyncedBytes = 0
+  for (let from = position; from < endPosition;) {
+    const wanted = Math.min(piece.length, endPosition - from)
+    const length = await segment.readAsync(piece, 0, wanted, from)
+    if (!isWanted()) return false
+    if (!isLossy) segment.checkReadable(position)
+    if (length === 0 && isLossy) {
       await target.sync()
-      unsyncedBytes = 0
+      break
     }
-    return isWanted()
-  } finally {
-    target.close()
+    if (length === 0) {
+      integrity.suspect(segment)
+      throw new StorageError('EIO', segment.file.path, { text: 'read the end of' })
+    }
+    target.write(piece, 0, length, from - position)
+    from += length
+    unsyncedBytes += length
+    if (unsyncedBytes < SYNC_BYTES && from < endPosition) continue
+    await target.sync()
+    unsyncedBytes = 0
   }
+  return isWanted()
 }

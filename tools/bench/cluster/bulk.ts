@@ -81,13 +81,9 @@ function flood(connections: number): Benchmark {
     name: `flood-${connections}`,
     prepare: async ({ target: { options }, seconds }) => ({
       async measure() {
-        const group = await ServerGroup.start({ ...options, count: 1 })
-        try {
-          await createBulkTopics(group, shape, options.peer === 'odradek')
-          return await measureBulk(group, shape, seconds)
-        } finally {
-          await group.remove()
-        }
+        await using group = await ServerGroup.start({ ...options, count: 1 })
+        await createBulkTopics(group, shape, options.peer === 'odradek')
+        return await measureBulk(group, shape, seconds)
       },
       async close() {},
     }),

@@ -68,28 +68,24 @@ const FORMATS = [
 ]
 
 export async function* codecRows({ isShort }: BenchmarkContext): AsyncIterable<Row> {
-  const cluster = await startCluster({ schemaRegistry: true })
-  try {
-    const registry = schemaRegistry({ url: cluster.schemaRegistryUrl })
-    let subjects = 0
-    for (const format of FORMATS) {
-      for (const [name, small] of Object.entries(SHAPES)) {
-        for (const scale of [1, SMALL_PER_LARGE]) {
-          const shape = scale === 1 ? small : batchOf(small, scale)
-          const schema = format.schemaOf(shape)
-          const subject = `wide-${++subjects}`
-          yield* rowsOf(
-            `${format.name}, ${name}, ${scale === 1 ? 'small' : 'large'}`,
-            await format.create<object>(registry, { subject, schema, register: true }),
-            format.peerOf(schema, shape),
-            Array.from({ length: DISTINCT_SMALL / scale }, (_, index) => shape.valueAt(index)),
-            isShort ? 1 : SMALL_COUNT / DISTINCT_SMALL,
-          )
-        }
+  await using cluster = await startCluster({ schemaRegistry: true })
+  const registry = schemaRegistry({ url: cluster.schemaRegistryUrl })
+  let subjects = 0
+  for (const format of FORMATS) {
+    for (const [name, small] of Object.entries(SHAPES)) {
+      for (const scale of [1, SMALL_PER_LARGE]) {
+        const shape = scale === 1 ? small : batchOf(small, scale)
+        const schema = format.schemaOf(shape)
+        const subject = `wide-${++subjects}`
+        yield* rowsOf(
+          `${format.name}, ${name}, ${scale === 1 ? 'small' : 'large'}`,
+          await format.create<object>(registry, { subject, schema, register: true }),
+          format.peerOf(schema, shape),
+          Array.from({ length: DISTINCT_SMALL / scale }, (_, index) => shape.valueAt(index)),
+          isShort ? 1 : SMALL_COUNT / DISTINCT_SMALL,
+        )
       }
     }
-  } finally {
-    await cluster.stop()
   }
 }
 
