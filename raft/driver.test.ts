@@ -145,7 +145,7 @@ class Nodes {
   }
 
   async leader(): Promise<Node> {
-    const find = () => [...this.nodes.values()].find(({ driver }) => driver.status.isEstablished)
+    const find = () => this.nodes.values().find(({ driver }) => driver.status.isEstablished)
     await this.scheduler.runUntil(() => find() !== undefined, 10_000)
     return find()!
   }
@@ -589,7 +589,7 @@ describe('raft/driver', () => {
     const history: Message[] = []
     nodes.isLost = (message) => history.push(message) < 0
     const leader = await nodes.start()
-    const follower = [...nodes.nodes.values()].find((node) => node !== leader)!
+    const follower = nodes.nodes.values().find((node) => node !== leader)!
     await nodes.scheduler.complete(follower.driver.readIndex(1000))
     await nodes.scheduler.runFor(10)
     const measured = () =>

@@ -25,10 +25,7 @@ describe('testing: the ports of a killed node', function () {
       assert.ok(!ports.includes(port), `attempt ${attempt} was given port ${port}`)
     }
     for (const port of ports) {
-      await assert.rejects(
-        realNetwork.connect({ host, port, timeoutMs: 5000 }, accept),
-        /refused/i,
-      )
+      await assert.rejects(realNetwork.connect({ host, port, timeoutMs: 5000 }, accept), /refused/i)
     }
     await Promise.all(cluster.nodes.map((node) => node.start()))
   })

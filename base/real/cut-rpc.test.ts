@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { writeFileSync, mkdtempDisposableSync } from 'node:fs'
+import { mkdtempDisposableSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Rpc, RpcError, RpcStream, RpcStreamHandler } from '../rpc.ts'

@@ -88,12 +88,11 @@ export class Names implements Directory {
   /** Whether an overdue lookup occupies a thread of the pool. */
   get isHung(): boolean {
     const nowMs = this.#clock.monotonicMs()
-    return [...this.#queries.values()].some(({ startMs }) => nowMs - startMs > OVERDUE_MS)
+    return this.#queries.values().some(({ startMs }) => nowMs - startMs > OVERDUE_MS)
   }
 
   #query(host: string): Query {
-    const query = this.#queries.get(host) ?? this.#start(host)
-    this.#queries.set(host, query)
+    const query = this.#queries.getOrInsertComputed(host, () => this.#start(host))
     query.retry()
     return query
   }

@@ -55,11 +55,9 @@ export class PasswordChecks {
   /** Like `run`, but clients that send the same credentials concurrently share one check. */
   runShared(credentials: string, check: () => Promise<boolean>): Promise<boolean | undefined> {
     const key = createHash('sha256').update(credentials).digest('base64')
-    let pending = this.#pending.get(key)
-    if (pending === undefined) {
-      pending = this.run(check).finally(() => this.#pending.delete(key))
-      this.#pending.set(key, pending)
-    }
+    const pending = this.#pending.getOrInsertComputed(key, () =>
+      this.run(check).finally(() => this.#pending.delete(key)),
+    )
     return pending
   }
 

@@ -142,8 +142,7 @@ export class TokenVerifier {
     options: JWTVerifyOptions,
   ): Promise<JWTPayload> {
     const { createLocalJWKSet, errors, jwtVerify } = await import('jose')
-    const imported = this.#imported.get(keys) ?? createLocalJWKSet(keys)
-    this.#imported.set(keys, imported)
+    const imported = this.#imported.getOrInsertComputed(keys, () => createLocalJWKSet(keys))
     try {
       return (await jwtVerify(token, imported, options)).payload
     } catch (error) {

@@ -115,7 +115,7 @@ describe('chaos-tests/aged/store', () => {
 
   it('deletes a large tier without writing a large document', async () => {
     await sweep(DELETED, [], 1)
-    assert.ok([...store.objects.values()].every(({ length }) => length < 1e6))
+    assert.ok(store.objects.values().every(({ length }) => length < 1e6))
     await sweep(DELETED, [], 2)
     assert.equal(store.objects.size, 0)
   })

@@ -91,8 +91,7 @@ function writesOf(history: History): Map<string, Writes> {
   const partitions = new Map<string, Writes>()
   for (const put of entriesOf(history, 'put')) {
     const name = `${put.topic}-${put.partition}`
-    const writes = partitions.get(name) ?? emptyWrites()
-    partitions.set(name, writes)
+    const writes = partitions.getOrInsertComputed(name, () => emptyWrites())
     for (const [i, [key, value]] of put.rows.entries()) {
       const offset = put.offset === undefined ? undefined : put.offset + i
       const written = { key, value, offset, put }

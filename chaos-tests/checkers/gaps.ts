@@ -30,8 +30,7 @@ export function writesByPartition(history: History): Map<string, Write[]> {
   for (const entry of history) {
     if (entry.op !== 'put' && (entry.op !== 'send' || entry.acks === 0)) continue
     const name = `${entry.topic}-${entry.partition}`
-    if (!partitions.has(name)) partitions.set(name, [])
-    partitions.get(name)!.push(entry)
+    partitions.getOrInsert(name, []).push(entry)
   }
   return partitions
 }

@@ -31,11 +31,7 @@ const indexed = new WeakMap<History, ReadonlyMap<string, PartitionIndex>>()
  * Returns an index per 'topic-partition'. The result is cached, so the history must be complete.
  */
 export function indexPartitions(history: History): ReadonlyMap<string, PartitionIndex> {
-  let partitions = indexed.get(history)
-  if (partitions === undefined) {
-    partitions = makeIndex(history)
-    indexed.set(history, partitions)
-  }
+  const partitions = indexed.getOrInsertComputed(history, () => makeIndex(history))
   return partitions
 }
 
@@ -43,11 +39,7 @@ function makeIndex(history: History): Map<string, PartitionIndex> {
   const partitions = new Map<string, PartitionIndex>()
   const of = (topic: string, partition: number) => {
     const name = `${topic}-${partition}`
-    let index = partitions.get(name)
-    if (index === undefined) {
-      index = new PartitionIndex(name)
-      partitions.set(name, index)
-    }
+    const index = partitions.getOrInsertComputed(name, () => new PartitionIndex(name))
     return index
   }
   for (const send of entriesOf(history, 'send')) of(send.topic, send.partition).sends.push(send)

@@ -2,10 +2,11 @@
  * Runs the tests of `odradek/client` on real nodes of Odradek and of Apache Kafka, with killed
  * processes and in groups with the Java client. KAFKA_LIBS names the jars of another Kafka version.
  */
-import { join } from 'node:path'
+
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { skip } from '../../base/testing/skip.ts'
 import { bytes, topic } from '../../libraries/client/client.ts'

@@ -50,7 +50,7 @@ export async function runQueue(
   }
   const untilMs = recorder.nowMs + DRAIN_MS
   const isWaiting = ({ outcome, runs }: Job) => outcome === 'ok' && runs === 0
-  while ([...jobs.values()].some(isWaiting) && recorder.nowMs < untilMs) {
+  while (jobs.values().some(isWaiting) && recorder.nowMs < untilMs) {
     await context.pause(PAUSE_MS)
   }
   await Promise.all([worker.close(), adder.close()])

@@ -1,8 +1,9 @@
 /** Short chaos runs on real nodes, each with a different selection of faults that need no root. */
-import { join } from 'node:path'
+
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { join } from 'node:path'
 import { SimRandom } from '../../base/sim/random.ts'
 import { seeds } from '../../base/testing/test-run.ts'
 import { TIER_0_NAMES } from './faults.ts'

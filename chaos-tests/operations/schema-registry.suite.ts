@@ -206,9 +206,12 @@ describe('operations/schema-registry: three nodes', function () {
       'confluent.value.schema.validation': 'true',
     }
     for (const compression of ['none', 'gzip'] as const) {
-      await using client = await connect({ brokers: cluster.group.bootstrap, compression, log() {} })
-      if (compression === 'none')
-        await client.admin.createTopics(['t'], { partitions: 3, configs })
+      await using client = await connect({
+        brokers: cluster.group.bootstrap,
+        compression,
+        log() {},
+      })
+      if (compression === 'none') await client.admin.createTopics(['t'], { partitions: 3, configs })
       const target = topic('t', { key: bytes, value: bytes })
       const valid = { key: frames.key[0]!, value: frames.value[0]! }
       for (const part of ['key', 'value'] as const) {

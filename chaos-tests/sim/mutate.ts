@@ -10,8 +10,8 @@
  * that catches it. For a bug that has neither a test nor a plan, it stores a new plan.
  */
 
-import { join } from 'node:path'
 import { spawnSync } from 'node:child_process'
+import { join } from 'node:path'
 import { shareCompileCache } from '../../base/testing/build.ts'
 import { reduceCompilerWork } from '../../base/testing/compiler-flags.ts'
 import { checkedArgs, exitWithUsage, whole } from '../../base/testing/flags.ts'

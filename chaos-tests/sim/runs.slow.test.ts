@@ -1,6 +1,7 @@
 /** Tests of the simulation itself. */
-import { join } from 'node:path'
+
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import { missedIn, reachedIn } from './observers/coverage-goals.ts'
 import { loadBuild } from './runner/builds.ts'
 import { describeFailure, planOfSeed } from './runner/run-seed.ts'

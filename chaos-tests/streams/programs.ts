@@ -1,6 +1,7 @@
 /** Starts, stops and kills the processes of a test application. */
-import { join } from 'node:path'
+
 import { type ChildProcess, spawn } from 'node:child_process'
+import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 
 export class Programs {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { readdirSync, mkdtempDisposableSync } from 'node:fs'
+import { mkdtempDisposableSync, readdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { ensureBuilt } from '../../base/testing/build.ts'

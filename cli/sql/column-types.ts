@@ -106,7 +106,7 @@ export class ColumnTypes {
   /** A member that no record has is NULL, as it is in JSON. */
   #withAbsentMembers(fields: Map<string, ValueType>, path: Path): ValueType {
     for (const member of this.#usage.membersOf(path.at(-1)!)) {
-      if ([...fields.keys()].some((one) => one.toLowerCase() === member.toLowerCase())) continue
+      if (fields.keys().some((one) => one.toLowerCase() === member.toLowerCase())) continue
       fields.set(member, { kind: 'unknown' })
       this.#warn([...path, member], 'is in none of the records')
     }

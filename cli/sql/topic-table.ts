@@ -160,7 +160,7 @@ export class TopicTable {
 
   #check({ types, errors, warnings }: ColumnTypes): void {
     const { usage } = this.decoder
-    const isNamed = [...types.keys()].some((name) => usage.named.has(name))
+    const isNamed = types.keys().some((name) => usage.named.has(name))
     const usesFields = !usage.onlyDescribes && (usage.needsAll || isNamed)
     // Records that cannot be decoded explain why a topic has no columns.
     const losses = usesFields || this.lacksFields ? this.decoder.losses() : []

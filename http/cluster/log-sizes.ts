@@ -39,8 +39,7 @@ export async function logSizes(cluster: UserCluster, topic: string | null): Prom
   const sizes = new Map<string, LogSize[]>()
   for (const rows of results.values()) {
     for (const [name, index, startOffset, endOffset, lastStableOffset, sizeBytes] of rows) {
-      const logs = sizes.get(name) ?? []
-      sizes.set(name, logs)
+      const logs = sizes.getOrInsert(name, [])
       // Just after an election, the old leader may report the partition too.
       if (endOffset < (logs[index]?.endOffset ?? 0)) continue
       logs[index] = { startOffset, endOffset, lastStableOffset, sizeBytes }

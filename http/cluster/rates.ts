@@ -39,8 +39,7 @@ export class RateCache {
     const { partitions, history, completeSeconds, unheard } = await this.#node.throughput.read(true)
     const known = new Map<string, Rate[]>()
     for (const { topic, partition, recordsPerSecond, bytesPerSecond } of partitions) {
-      if (!known.has(topic)) known.set(topic, [])
-      known.get(topic)![partition] = { recordsPerSecond, bytesPerSecond }
+      known.getOrInsert(topic, [])[partition] = { recordsPerSecond, bytesPerSecond }
     }
     const { brokers } = this.#node.quorum.image
     const isHeard = (id: number) => brokers.get(id)?.isFenced === false && !unheard.includes(id)

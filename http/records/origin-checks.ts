@@ -32,8 +32,9 @@ export class OriginChecks {
 
   async #groupDoubt({ group, topic }: Origin): Promise<string | undefined> {
     const { cluster } = this.#context
-    if (!this.#groups.has(group)) this.#groups.set(group, settled(findGroup(cluster, group)))
-    const found = await this.#groups.get(group)!
+    const found = await this.#groups.getOrInsertComputed(group, () =>
+      settled(findGroup(cluster, group)),
+    )
     if (found instanceof HttpError) {
       if (found.status === 404) return `group ${group} does not exist`
       throw found

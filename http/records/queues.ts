@@ -168,8 +168,7 @@ function withReplays(
     )
     if (!cluster.permissions.allows('describe', 'group', marks.groupId)) return job
     const key = `${record.partition} ${marks.groupId}`
-    if (!reads.has(key)) reads.set(key, settled(marks.read()))
-    const progress = await reads.get(key)!
+    const progress = await reads.getOrInsertComputed(key, () => settled(marks.read()))
     if (progress instanceof HttpError) return job
     const isReplayed = progress.has(Number(record.offset), null)
     if (isReplayed || !progress.hasKeys) return { ...job, isReplayed }

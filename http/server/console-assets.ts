@@ -61,16 +61,17 @@ export function consoleAsset(
   const file = CONSOLE_FILES.get(path)
   if (file === undefined) return undefined
   const [name, type] = file
-  if (!loaded.has(name)) loaded.set(name, load(name))
-  return loaded.get(name)!.then(
-    (asset) => respond(asset, type, request),
-    (error: NodeJS.ErrnoException) => {
-      loaded.delete(name)
-      if (error.code !== 'ENOENT') throw error
-      const message = 'The web console is missing from this build; run "npm run build".\n'
-      return { status: 404, type: 'text/plain', pieces: [Buffer.from(message)], headers: {} }
-    },
-  )
+  return loaded
+    .getOrInsertComputed(name, () => load(name))
+    .then(
+      (asset) => respond(asset, type, request),
+      (error: NodeJS.ErrnoException) => {
+        loaded.delete(name)
+        if (error.code !== 'ENOENT') throw error
+        const message = 'The web console is missing from this build; run "npm run build".\n'
+        return { status: 404, type: 'text/plain', pieces: [Buffer.from(message)], headers: {} }
+      },
+    )
 }
 
 async function load(name: string): Promise<Asset> {

@@ -87,8 +87,7 @@ export class Lanes {
   }
 
   async run<T>(key: string, task: () => Promise<T>): Promise<T> {
-    const lane = this.#lanes.get(key) ?? { running: 0, waiting: [] }
-    this.#lanes.set(key, lane)
+    const lane = this.#lanes.getOrInsertComputed(key, () => ({ running: 0, waiting: [] }))
     if (lane.running < this.#width) lane.running++
     else await new Promise<void>((resolve) => lane.waiting.push(resolve))
     try {

@@ -20,8 +20,7 @@ function respond(
   const wanted = new Map<string, Map<number, string>>()
   for (const { path, topics } of dirs) {
     for (const { name, partitions } of topics) {
-      const paths = wanted.get(name) ?? new Map<number, string>()
-      wanted.set(name, paths)
+      const paths = wanted.getOrInsertComputed(name, () => new Map<number, string>())
       for (const index of partitions) paths.set(index, path)
     }
   }

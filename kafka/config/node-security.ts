@@ -55,8 +55,7 @@ const ALLOW_EVERYONE = 'allow.everyone.if.no.acl.found'
 const known = new WeakMap<Settings['statics'], NodeSecurity>()
 
 export function nodeSecurity(settings: Settings): NodeSecurity {
-  const security = known.get(settings.statics) ?? derive(settings)
-  known.set(settings.statics, security)
+  const security = known.getOrInsertComputed(settings.statics, () => derive(settings))
   return security
 }
 

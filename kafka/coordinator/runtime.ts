@@ -26,11 +26,10 @@ export class CoordinatorRuntime<S extends StateMachine<R>, R> {
       partition >= 0 && log.leaderEpoch >= 0,
       'the partition and leader epoch must not be negative',
     )
-    let shard = this.#shards.get(partition)
-    if (shard === undefined) {
-      shard = new Shard(partition, this.#deps, this.#slices)
-      this.#shards.set(partition, shard)
-    }
+    const shard = this.#shards.getOrInsertComputed(
+      partition,
+      () => new Shard(partition, this.#deps, this.#slices),
+    )
     assert(shard.partition === partition, 'the shard must belong to this partition')
     shard.lead(log)
   }

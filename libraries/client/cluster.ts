@@ -280,11 +280,9 @@ export class Cluster {
   /** Fetches a topic's metadata now. Throws KafkaError. */
   refresh(name: string, options: TopicOptions = {}): Promise<TopicView> {
     const key = `${options.allowAutoTopicCreation ?? false} ${name}`
-    let asked = this.#asked.get(key)
-    if (asked === undefined) {
-      asked = this.#refresh(name, options).finally(() => this.#asked.delete(key))
-      this.#asked.set(key, asked)
-    }
+    const asked = this.#asked.getOrInsertComputed(key, () =>
+      this.#refresh(name, options).finally(() => this.#asked.delete(key)),
+    )
     return asked
   }
 

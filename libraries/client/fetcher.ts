@@ -392,7 +392,7 @@ export class Fetcher {
 
   /** Waits for a response, for the end of a backoff, for `wake`, or until `untilMs`. */
   async #nextEvent(untilMs: number): Promise<void> {
-    if (this.#isWoken || [...this.#fetches.values()].some(({ outcome }) => outcome)) return
+    if (this.#isWoken || this.#fetches.values().some(({ outcome }) => outcome)) return
     const { clock } = this.#cluster
     const nowMs = clock.monotonicMs()
     let dueMs = this.#fetches.size === 0 ? Math.min(untilMs, nowMs + PAUSE_MS) : untilMs

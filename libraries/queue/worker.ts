@@ -188,7 +188,7 @@ export class QueueWorker<T> {
     if (this.#running.size === 0) return
     const { topic, closeTimeoutMs } = this.#plan
     const jobs = this.#running.size
-    const usesAttempt = [...this.#running.values()].some(({ isKept }) => !isKept)
+    const usesAttempt = this.#running.values().some(({ isKept }) => !isKept)
     const cost = usesAttempt ? '; on this broker, that uses one of their attempts' : ''
     this.#deps.log(
       `aborting ${jobs} jobs of ${topic} that did not end in ${closeTimeoutMs} ms${cost}`,

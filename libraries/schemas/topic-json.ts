@@ -201,8 +201,7 @@ export class TopicJson {
   async resolved(schema: ParsedSchema, place: Place | undefined): Promise<ParsedSchema> {
     if (schema.format === 'JSON') return schema
     const { subject = this.#subject, version = Infinity } = place ?? {}
-    const chains = this.#chains.get(subject) ?? []
-    this.#chains.set(subject, chains)
+    const chains = this.#chains.getOrInsert(subject, [])
     while (!chains.some(({ first }) => first <= version)) {
       const versions = await this.#catalog.history(subject, chains.at(-1)?.first ?? Infinity)
       chains.push({
@@ -289,8 +288,7 @@ export class TopicJson {
       const versions = await this.#catalog.history(subject)
       return this.#part === 'key' && versions.length > 0 ? merged(versions).writers : versions
     }
-    if (!this.#histories.has(subject)) this.#histories.set(subject, load())
-    return this.#histories.get(subject)!
+    return this.#histories.getOrInsertComputed(subject, () => load())
   }
 
   /** The JSON may come from another topic or cluster, where the ID means something else. */

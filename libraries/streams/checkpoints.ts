@@ -54,7 +54,7 @@ export class Checkpoints {
 
   /** Whether the state includes any record. */
   get hasProgress(): boolean {
-    return [...this.#all.values()].some(({ offset }) => offset > 0)
+    return this.#all.values().some(({ offset }) => offset > 0)
   }
 
   /** Whether an application with state has never committed an offset for a partition. */

@@ -98,7 +98,7 @@ export class ClusterTopics implements TopicFacts {
 
   /** Whether a repartition topic is joined with a topic that has had too few records to tell. */
   get isUndecided(): boolean {
-    return [...this.#choices.values()].some((one) => one.hasRepartitionTopic && !one.isDecided)
+    return this.#choices.values().some((one) => one.hasRepartitionTopic && !one.isDecided)
   }
 
   /** Finds the tables that can lose rows. Call this once, before the topics are created. */

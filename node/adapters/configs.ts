@@ -67,8 +67,7 @@ export class NodeConfigs implements ConfigsPort {
         (keys === null || keys.length === 0) &&
         overridesOf(this.#partitions.image, type, name).size === 0
       if (!isDefault) return this.#describe(type, name, keys)
-      if (!defaults.has(type)) defaults.set(type, this.#describe(type, name, null))
-      return defaults.get(type)!
+      return defaults.getOrInsertComputed(type, () => this.#describe(type, name, null))
     }
     const results = request.resources.map(({ resourceType, resourceName, configurationKeys }) => {
       const error = this.#validate(resourceType, resourceName)

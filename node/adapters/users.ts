@@ -51,8 +51,7 @@ export class NodeUsers implements UsersPort {
 
   saltShapes(mechanism: ScramMechanism): readonly SaltShape[] {
     const { users } = this.#quorum.image
-    const known = this.#shapes.get(users) ?? {}
-    this.#shapes.set(users, known)
+    const known = this.#shapes.getOrInsertComputed(users, () => ({}))
     known[mechanism] ??= distinctShapes(
       [...users.entries()]
         .filter(([key]) => parseUserKey(key).mechanism === SCRAM[mechanism].code)

@@ -330,8 +330,7 @@ export class BackupService {
     const completeUntilMs = this.#runningSinceMs ?? clock.nowMs()
     const manifests = new Map<string, number[]>()
     const add = ({ directory, manifest }: { directory: string; manifest: string }) => {
-      if (!manifests.has(directory)) manifests.set(directory, [])
-      manifests.get(directory)!.push(nameIdOf(manifest))
+      manifests.getOrInsert(directory, []).push(nameIdOf(manifest))
     }
     const backups = await this.#retained()
     for (const backup of backups) {

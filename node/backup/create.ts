@@ -225,8 +225,7 @@ function catalogOf(
 function byTopic<T extends { readonly topicId: string }>(positions: readonly T[]) {
   const lists = new Map<string, Omit<T, 'topicId'>[]>()
   for (const { topicId, ...position } of positions) {
-    if (!lists.has(topicId)) lists.set(topicId, [])
-    lists.get(topicId)!.push(position)
+    lists.getOrInsert(topicId, []).push(position)
   }
   return lists
 }

@@ -37,8 +37,7 @@ export async function coordinatorOf({ member, coordinators }: PositionDeps, grou
 export async function sendPositions(deps: BackupDeps, topicId: string, saved: SavedTopic) {
   const groups = new Map<string, { offsets: SavedOffset[]; shares: SavedShare[] }>()
   const of = ({ groupId }: { groupId: string }) => {
-    if (!groups.has(groupId)) groups.set(groupId, { offsets: [], shares: [] })
-    return groups.get(groupId)!
+    return groups.getOrInsertComputed(groupId, () => ({ offsets: [], shares: [] }))
   }
   for (const offset of saved.offsets) of(offset).offsets.push(offset)
   for (const share of saved.shares) of(share).shares.push(share)

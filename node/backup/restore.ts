@@ -128,10 +128,9 @@ export class Restores {
     const advanceOne = async ({ id, name, partitions }: TopicImage) => {
       const backup = partitions[0]!.restore!
       const key = catalogKey(backup)
-      if (!catalogs.has(key)) catalogs.set(key, readCatalog(tier.bucket, backup))
-      const saved = (await catalogs.get(key)!).topics.find(
-        (topic) => topic.name === (backup.sourceTopic || name),
-      )!
+      const saved = (
+        await catalogs.getOrInsertComputed(key, () => readCatalog(tier.bucket, backup))
+      ).topics.find((topic) => topic.name === (backup.sourceTopic || name))!
       await sendPositions(this.#deps, id, saved)
       await member.controller.decide((view) => decideStartCopying(view, id))
     }

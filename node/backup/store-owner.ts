@@ -298,7 +298,7 @@ export class StoreOwner {
     // A cluster that has restored a topic before its first claim was upgraded. It moves only for
     // another cluster's claim, because it already uses this directory.
     const image = this.#image
-    const hasRestored = [...image.topics.values()].some(({ partitions }) => partitions[0]?.restore)
+    const hasRestored = image.topics.values().some(({ partitions }) => partitions[0]?.restore)
     if (hasRestored && !hasData && !claimOf(image)) return false
     for (const backup of await listBackups(bucket, namespace)) {
       hasData ||= backup.topicCount > 0 || backup.error !== undefined

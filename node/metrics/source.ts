@@ -75,11 +75,10 @@ export class Source {
 
   /** Returns the topic and partition labels, reusing the same object across scrapes. */
   labelsOf(partition: Partition): FixedLabels {
-    let labels = this.#labels.get(partition)
-    if (labels === undefined) {
-      labels = new FixedLabels({ topic: partition.topic, partition: String(partition.index) })
-      this.#labels.set(partition, labels)
-    }
+    const labels = this.#labels.getOrInsertComputed(
+      partition,
+      () => new FixedLabels({ topic: partition.topic, partition: String(partition.index) }),
+    )
     return labels
   }
 

@@ -165,8 +165,7 @@ export class ClusterTime {
     if (isSkewed) {
       // Heartbeats queued during a pause of this process are old; that is not clock skew.
       const nowMs = clock.monotonicMs()
-      const sinceMs = this.#skewedSinceMs.get(broker) ?? nowMs
-      this.#skewedSinceMs.set(broker, sinceMs)
+      const sinceMs = this.#skewedSinceMs.getOrInsert(broker, nowMs)
       if (nowMs - sinceMs < SKEW_THRESHOLD_MS) return
       this.#skewed.add(broker)
       const message = 'A broker clock differs from the controller clock; synchronize both with NTP'

@@ -76,9 +76,8 @@ export class LinkReports {
   detourTo(nodeId: number): number | undefined {
     const failing = this.#graph.lasting.flatMap(({ from, to }) => (to === nodeId ? from : []))
     if (!failing.includes(this.#deps.nodeId)) return undefined
-    return [...this.#deps.links.values()].find(
-      (link) => link.isUp && !failing.includes(link.nodeId),
-    )?.nodeId
+    return this.#deps.links.values().find((link) => link.isUp && !failing.includes(link.nodeId))
+      ?.nodeId
   }
 
   /** Accepts the pulse of another node. */
@@ -149,7 +148,7 @@ export class LinkReports {
     }
     const isQuiet =
       this.#downtimesMs.size + this.#graph.failures.length === 0 &&
-      [...links.values()].every(({ isUp }) => isUp)
+      links.values().every(({ isUp }) => isUp)
     this.#timer = isQuiet ? undefined : clock.after(LINK_REPORT_MS, () => this.#tick())
   }
 

@@ -145,7 +145,7 @@ describe('node/peers/mesh', () => {
 
   it('does not wait long for a paused node', async () => {
     const { world, nodes, follower } = cluster
-    const asked = [...nodes.values()].find((node) => node !== follower)!
+    const asked = nodes.values().find((node) => node !== follower)!
     world.host(`node-${follower.id}`).freeze()
     const sinceMs = world.scheduler.nowMs
     await world.complete(asked.createTopic('orders'))
@@ -235,7 +235,7 @@ describe('node/peers/mesh with an unreachable voter', () => {
         return isLeftOut === true && String(fenced) === 'false,false,false'
       }
       await world.runUntil(isWell, 30_000)
-      const leader = [...nodes.values()].find(({ id, quorum }) => quorum.leaderId === id)
+      const leader = nodes.values().find(({ id, quorum }) => quorum.leaderId === id)
       // The other brokers must be able to open sessions to the leader.
       const moved = leader!.quorum.transferLeadership(1).catch(() => {})
       await world.runFor(5000)

@@ -157,7 +157,7 @@ export class DisownedLogs {
     if (this.#deps.slots.kept.size === 0 || changedPartitions.size === 0) return
     const isChanged = ({ topicId, partition }: KeptLog) =>
       changedPartitions.get(topicId)?.has(partition) === true
-    if ([...this.#deps.slots.kept.values()].some(isChanged)) this.#askSoon()
+    if (this.#deps.slots.kept.values().some(isChanged)) this.#askSoon()
   }
 
   #askSoon(): void {

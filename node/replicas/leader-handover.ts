@@ -56,8 +56,7 @@ export class LeaderHandover {
   yieldTo(partition: YieldingReplica, followerId: number): Promise<boolean> {
     return new Promise((resolve) => {
       if (this.#waiting.size === 0) this.#deps.clock.soon(() => this.#ask())
-      const waiting = this.#waiting.get(followerId) ?? []
-      this.#waiting.set(followerId, waiting)
+      const waiting = this.#waiting.getOrInsert(followerId, [])
       waiting.push({ partition, leaderEpoch: partition.leaderEpoch, isLacking: false, resolve })
     })
   }

@@ -258,8 +258,7 @@ export class Group {
 
   /** Starts a member from the contents of its storage. */
   start(id: number): TestMember {
-    const storage = this.#storages.get(id) ?? new MemoryStorage()
-    this.#storages.set(id, storage)
+    const storage = this.#storages.getOrInsertComputed(id, () => new MemoryStorage())
     const { voters, isBootstrap, timing } = this.#options
     const member = new TestMember(this, id, storage, {
       directoryId: directoryOf(id, this.#lives.get(id) ?? 0),

@@ -164,11 +164,9 @@ export class TestNode {
   }
 
   peerOf(nodeId: number): RpcPeer {
-    let peer = this.#peers.get(nodeId)
-    if (peer === undefined) {
-      peer = this.#world.rpc.peer({ host: `n${nodeId}`, port: PORT })
-      this.#peers.set(nodeId, peer)
-    }
+    const peer = this.#peers.getOrInsertComputed(nodeId, () =>
+      this.#world.rpc.peer({ host: `n${nodeId}`, port: PORT }),
+    )
     return peer
   }
 

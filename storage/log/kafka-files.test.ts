@@ -1,6 +1,6 @@
-import { join } from 'node:path'
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { SILENT } from '../../base/logger.ts'
 import { SimClock } from '../../base/sim/clock.ts'
 import { SimDisk } from '../../base/sim/disk.ts'

@@ -61,7 +61,7 @@ async function countTo(count: number): Promise<void> {
   const shown = new Map<string, number | undefined>()
   const isThere = async () => {
     for (const [word, numbers] of await counts()) shown.set(word, numbers.at(-1))
-    return [...shown.values()].every((last) => last === count)
+    return shown.values().every((last) => last === count)
   }
   await until(() => `each word ${count} times: ${JSON.stringify([...shown])}`, isThere, {
     timeoutMs: LIMIT_MS,

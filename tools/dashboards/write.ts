@@ -2,8 +2,9 @@
  * Generates the dashboard JSON files. After changing a dashboard, run `node
  * tools/dashboards/write.ts`.
  */
-import { join } from 'node:path'
+
 import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { DASHBOARDS } from './dashboards.ts'
 import { renderDashboard } from './panels.ts'
 

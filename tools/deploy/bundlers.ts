@@ -3,7 +3,7 @@
  * can be resolved. `tools/release/bundling.slow.test.ts` does the same with esbuild.
  */
 import assert from 'node:assert/strict'
-import { copyFileSync, renameSync, mkdtempDisposableSync } from 'node:fs'
+import { copyFileSync, mkdtempDisposableSync, renameSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { startCluster } from '../../testing/cluster.ts'

@@ -1,6 +1,6 @@
-import { join } from 'node:path'
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { verifyFamilies } from '../../cli/verify/metrics.ts'
 import { AppMetrics, familiesOf } from '../../libraries/streams/metrics.ts'
 import { CATALOGUE } from '../../node/health/findings/catalogue.ts'

@@ -2,8 +2,9 @@
  * Copies the Prometheus rules and Grafana dashboards into the chart, which can read only its own
  * files. After changing them, run `node tools/deploy/write-chart.ts`.
  */
-import { join } from 'node:path'
+
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { chartFiles } from './chart-files.ts'
 
 const deploy = join(import.meta.dirname, '../../deploy/')

@@ -1,7 +1,8 @@
 /** Checks that the commands, options, npm scripts and programs named in the docs exist. */
-import { join } from 'node:path'
+
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { makeProgram } from '../../cli/program.ts'
 
 const ROOT = join(import.meta.dirname, '../../')

@@ -1,7 +1,7 @@
 /** Checks the links in the docs, and that generated pages and files are up to date. */
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { posix, join } from 'node:path'
+import { join, posix } from 'node:path'
 import { planNodes } from '../../cli/dev/dev-node.ts'
 import { registry } from '../../kafka/api/registry.ts'
 import { loadSettings } from '../../kafka/config/load.ts'

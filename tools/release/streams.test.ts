@@ -1,7 +1,7 @@
-import { join } from 'node:path'
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { createRequire } from 'node:module'
+import { join } from 'node:path'
 import { build } from 'esbuild'
 import { ensureBuilt } from '../../base/testing/build.ts'
 import { ES_MODULES } from './esbuild-options.ts'

@@ -104,8 +104,7 @@ export async function cached(
   for (const file of keyFiles) hash.update(readFileSync(join(COMPAT_SOURCES, file)))
   const key = `${name}-${hash.digest('hex').slice(0, 16)}`
   const directory = join(TOOL_CACHE, key)
-  const made = inPreparation.get(directory) ?? makeOnce(directory, make)
-  inPreparation.set(directory, made)
+  const made = inPreparation.getOrInsertComputed(directory, () => makeOnce(directory, make))
   await made
   return directory
 }

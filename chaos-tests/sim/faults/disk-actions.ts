@@ -159,7 +159,7 @@ export class DiskWork {
     for (const [path, copy] of targets) node.host.replace(path, copy)
     const { disk } = node.host
     const isOf = (path: string) => disk.exists(`${path}/${QUORUM_STATE}`)
-    if ([...targets.keys()].some(isOf)) this.#rolledBack.add(node)
+    if (targets.keys().some(isOf)) this.#rolledBack.add(node)
     if (this.#nowMs() - saved.atMs < RECENT_BACKUP_MS) node.recentLosses.onRestored()
     const paths = [...targets.keys()].join(', ')
     return { what: `restored ${paths} from a backup taken at ${act.ofMs} ms` }

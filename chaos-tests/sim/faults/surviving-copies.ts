@@ -148,7 +148,7 @@ export class SurvivingCopies {
   #isMetadataCovered(nodeId: number): boolean {
     if (this.#voterIds.length === 0) return false
     // The last controller may have changed the voters just before it went down.
-    const isSecond = [...this.#missingMetadata.keys()].some((id) => id !== nodeId)
+    const isSecond = this.#missingMetadata.keys().some((id) => id !== nodeId)
     if (isSecond && this.#cluster.controller() === undefined) return false
     return !this.#voterIds.includes(nodeId) || this.#hasIntactMajority(this.#voterIds, nodeId)
   }

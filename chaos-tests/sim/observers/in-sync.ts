@@ -189,11 +189,7 @@ export class InSync {
   }
 
   #watermarksOf({ topicId }: Replica): Shown[] {
-    let known = this.#watermarks.get(topicId)
-    if (known === undefined) {
-      known = []
-      this.#watermarks.set(topicId, known)
-    }
+    const known = this.#watermarks.getOrInsert(topicId, [])
     return known
   }
 

@@ -49,11 +49,9 @@ export function durableVote(node: SimNode): DurableVote | undefined {
   const path = pathOf(node, STATE)
   const mark = path === undefined ? undefined : disk.durableMark(path)
   if (path === undefined || mark === undefined) return undefined
-  let known = votes.get(mark)
-  if (known === undefined) {
-    known = { vote: newestOf(disk.durableContent(path)) }
-    votes.set(mark, known)
-  }
+  const known = votes.getOrInsertComputed(mark, () => ({
+    vote: newestOf(disk.durableContent(path)),
+  }))
   return known.vote
 }
 

@@ -198,7 +198,7 @@ async function checkVerdicts(all: Operated, nodes: readonly Served[]): Promise<v
     }
   }
   const { checks } = await all.withClient(restartsOf)
-  const isSafe = [...checks.values()].every(({ verdict }) => verdict === 'safe')
+  const isSafe = checks.values().every(({ verdict }) => verdict === 'safe')
   assert.ok(isSafe || summaryOf(health) !== 'healthy', 'healthy, but not safe to restart')
 }
 

@@ -111,7 +111,7 @@ export class BackedUp {
 
   /** Whether any object in the store contains the text. */
   stores(text: string): boolean {
-    return [...this.bucket.objects.values()].some((bytes) => bytes.includes(text))
+    return this.bucket.objects.values().some((bytes) => bytes.includes(text))
   }
 
   get admin() {

@@ -186,7 +186,7 @@ describe('chaos-tests/sim/scenarios/store-copies', () => {
       })
       await all.start(1, 2, 3)
       await all.until('health reports it', () => one.findings.includes('object-store-unavailable'))
-      assert.ok(!copies.some((objects) => [...objects.keys()].some((key) => key.endsWith('.log'))))
+      assert.ok(!copies.some((objects) => objects.keys().some((key) => key.endsWith('.log'))))
     }))
 
   for (const ids of [[1], [2], [3], [1, 2, 3]]) {

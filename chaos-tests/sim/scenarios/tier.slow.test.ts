@@ -259,7 +259,7 @@ describe('chaos-tests/sim/scenarios/tier', () => {
         const range = () => all.partition(NAME)!.tier!.range
         for (const isCorrupt of [false, true]) {
           const before = range()
-          const key = [...bucket.objects.keys()].find((one) => one.includes(before.manifest))!
+          const key = bucket.objects.keys().find((one) => one.includes(before.manifest))!
           if (isCorrupt) bucket.objects.set(key, Buffer.from('corrupt'))
           else bucket.objects.delete(key)
           await all.until('the manifest is replaced', () => range().manifest !== before.manifest)

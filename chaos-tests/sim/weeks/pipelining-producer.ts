@@ -29,8 +29,10 @@ export class PipeliningProducer {
     lostCount: number,
   ): Promise<void> {
     const { topic, index } = place
-    const state = this.#states.get(`${topic}-${index}`) ?? { epoch: 0, sequence: 0 }
-    this.#states.set(`${topic}-${index}`, state)
+    const state = this.#states.getOrInsertComputed(`${topic}-${index}`, () => ({
+      epoch: 0,
+      sequence: 0,
+    }))
     const attempt = async (record: NewRecord, at: number): Promise<number> => {
       const sender = { producerId: this.#producerId, producerEpoch: state.epoch }
       const batch = encodeBatch([record], { ...sender, baseSequence: state.sequence + at })

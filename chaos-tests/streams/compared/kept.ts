@@ -1,6 +1,7 @@
 /** Topologies with recorded results of Kafka Streams 4.3.1, so that tests can run without Java. */
-import { join } from 'node:path'
+
 import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import type { JavaSide } from './java-side.ts'
 import { runOurs } from './our-side.ts'
 import { type Readable, readable, type Topology } from './topology.ts'

@@ -165,8 +165,7 @@ export class Bench {
 
   #logOf({ topic, partition }: TopicPartition): (ConsumedRecord | undefined)[] {
     const name = `${topic} ${partition}`
-    if (!this.#logs.has(name)) this.#logs.set(name, [])
-    return this.#logs.get(name)!
+    return this.#logs.getOrInsert(name, [])
   }
 
   #fetch(tasks: Tasks, input: Input, count: number): void {

@@ -106,8 +106,7 @@ export class Interpreter implements Flow {
   }
 
   #sourceOf(topic: string): Source {
-    if (!this.#sources.has(topic)) this.#sources.set(topic, { stream: new Stream(this, []) })
-    return this.#sources.get(topic)!
+    return this.#sources.getOrInsertComputed(topic, () => ({ stream: new Stream(this, []) }))
   }
 
   /** Sorts records that are in the order of their offsets within each partition. */

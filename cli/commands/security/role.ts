@@ -108,8 +108,7 @@ function addList(group: Command): void {
         const acls = await findAcls(remoteRequests(cluster), [ALL])
         const roles = new Map<string, { rights: number; members: string[] }>()
         const roleOf = (principal: string) => {
-          const role = roles.get(principal) ?? { rights: 0, members: [] }
-          roles.set(principal, role)
+          const role = roles.getOrInsertComputed(principal, () => ({ rights: 0, members: [] }))
           return role
         }
         for (const { principal, resourceType, resourceName, operation } of acls) {

@@ -1,6 +1,6 @@
-import { join } from 'node:path'
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { ensureBuilt } from '../../../base/testing/build.ts'
 import { skip } from '../../../base/testing/skip.ts'

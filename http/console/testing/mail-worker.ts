@@ -1,7 +1,8 @@
 /** A worker of a job queue, in a process of its own. It rejects its first job. */
-import { join } from 'node:path'
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { join } from 'node:path'
 import { ensureBuilt } from '../../../base/testing/build.ts'
 
 ensureBuilt()

@@ -52,11 +52,10 @@ export class ClassicStore implements GroupStore<ClassicGroup> {
 
   /** A group that is created here has no record until it completes a rebalance. */
   getOrCreate(groupId: string): ClassicGroup {
-    let group = this.#groups.get(groupId)
-    if (group === undefined) {
-      group = new ClassicGroup(groupId, this.#deps.clock.nowMs(), this)
-      this.#groups.set(groupId, group)
-    }
+    const group = this.#groups.getOrInsertComputed(
+      groupId,
+      () => new ClassicGroup(groupId, this.#deps.clock.nowMs(), this),
+    )
     return group
   }
 

@@ -69,8 +69,10 @@ export class PendingOffsets {
   }
 
   replay({ producerId, producerEpoch }: OpenTransaction, record: OffsetCommitRecord): void {
-    const written = this.#byProducer.get(producerId) ?? { producerEpoch, offsets: new Map() }
-    this.#byProducer.set(producerId, written)
+    const written = this.#byProducer.getOrInsertComputed(producerId, () => ({
+      producerEpoch,
+      offsets: new Map(),
+    }))
     const { offsets } = written
     const key = keyOf(record)
     if (!offsets.has(key)) this.#counts.set(key, (this.#counts.get(key) ?? 0) + 1)

@@ -51,8 +51,7 @@ export class RebalanceHistory {
     const startedMs = this.#clock.monotonicMs()
     this.#empty.delete(groupId)
     if (!this.#running.has(groupId)) this.#running.set(groupId, startedMs)
-    const entries = this.#entries.get(groupId) ?? []
-    this.#entries.set(groupId, entries)
+    const entries = this.#entries.getOrInsert(groupId, [])
     if (entries.length === ENTRIES_MAX) entries.shift()
     entries.push({
       reason: cause.reason,

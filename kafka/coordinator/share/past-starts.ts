@@ -77,7 +77,7 @@ export class PastStarts {
 
   /** True if a start would count for longer than one that happened now, until `latestMs`. */
   outlasts(latestMs: number): boolean {
-    return [...this.#byTime.keys()].some((untilMs) => untilMs > latestMs)
+    return this.#byTime.keys().some((untilMs) => untilMs > latestMs)
   }
 
   /** Drops the starts that have left the window, and lets none count beyond `latestMs`. */

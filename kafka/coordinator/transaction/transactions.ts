@@ -120,8 +120,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
       callback()
       return
     }
-    const waiting = this.#waiting.get(transactionalId) ?? new Set<() => void>()
-    this.#waiting.set(transactionalId, waiting)
+    const waiting = this.#waiting.getOrInsertComputed(transactionalId, () => new Set<() => void>())
     const deadline = new ScheduledTask(() => {
       waiting.delete(release)
       callback()

@@ -60,7 +60,7 @@ export function isTooEarly(seen: Observations, goneIds: readonly number[]): bool
   }
   // Mutation test: fence-one-by-one
   if (unsure.size === 0) return false
-  return [...image.topics.values()].some(({ partitions }) =>
+  return image.topics.values().some(({ partitions }) =>
     partitions.some(({ isr }) => {
       const left = isr.filter((id) => !goneIds.includes(id))
       return left.length > 0 && left.length < isr.length && left.every((id) => unsure.has(id))

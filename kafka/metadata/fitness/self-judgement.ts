@@ -34,7 +34,7 @@ export function isStale(
   if (leaseExpiredMs <= HANG_MS) return false
   // Commands need a node whose links have failed, and clients need a partition's only replica.
   if (demotedNodes(image).get(nodeId)?.failure !== undefined) return false
-  return ![...image.topics.values()].some(({ partitions }) =>
-    partitions.some(({ isr }) => isr.length === 1 && isr[0] === nodeId),
-  )
+  return !image.topics
+    .values()
+    .some(({ partitions }) => partitions.some(({ isr }) => isr.length === 1 && isr[0] === nodeId))
 }

@@ -66,7 +66,7 @@ export function readMetaProperties(disk: Disk, directory: string): MetaPropertie
   if (!UUID.test(directoryId)) reject(`has an invalid directory.id (${directoryId})`)
   const clusterId = values.get('cluster.id')
   if (origin === 'kafka') {
-    const odd = [...values.keys()].find((name) => !NAMES.has(name))
+    const odd = values.keys().find((name) => !NAMES.has(name))
     if (odd !== undefined) reject(`has an unknown property (${odd})`)
     if (clusterId === undefined) reject('has no cluster.id')
     else if (!UUID.test(clusterId)) reject(`has an invalid cluster.id (${clusterId})`)

@@ -154,7 +154,7 @@ export class RunMarks {
     this.#image = image
     const registered = broker ?? newestOf([...this.#marks.values()])
     const { recoveryId } = image
-    const hasRunSince = [...this.#marks.values()].some((mark) => mark?.recoveryId === recoveryId)
+    const hasRunSince = this.#marks.values().some((mark) => mark?.recoveryId === recoveryId)
     this.#old = new Set(
       paths.filter((path) => {
         const mark = this.#marks.get(path)

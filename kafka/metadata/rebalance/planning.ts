@@ -205,8 +205,7 @@ class Summary {
     if (isMoved)
       this.moves.push({ topic, partition: partition.index, from, earlierTo, to, sizeBytes })
     if (to.some((id) => this.loads.get(id)!.state === 'leaving')) {
-      if (!this.stuck.has(topic)) this.stuck.set(topic, [])
-      this.stuck.get(topic)!.push(partition.index)
+      this.stuck.getOrInsert(topic, []).push(partition.index)
     }
     this.#count('before', settledReplicas(partition), leader, sizeBytes)
     this.#count('after', to, isMoved || !to.includes(leader) ? to[0]! : leader, sizeBytes)

@@ -79,11 +79,7 @@ export class RaftCluster {
   boot(id: number): RaftQuorum {
     const host = this.host(id)
     const { disk, clock, random, logger } = host.boot()
-    let directoryId = this.directoryIds.get(id)
-    if (directoryId === undefined) {
-      directoryId = newUuid(random)
-      this.directoryIds.set(id, directoryId)
-    }
+    const directoryId = this.directoryIds.getOrInsertComputed(id, () => newUuid(random))
     const quorum = new RaftQuorum({
       nodeId: id,
       directoryId,

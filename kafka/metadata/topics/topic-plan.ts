@@ -97,11 +97,7 @@ function describedOnce(
   { described, settings }: PlanContext,
 ): readonly DescribedSetting[] {
   const key = JSON.stringify([...overrides])
-  let rows = described.get(key)
-  if (rows === undefined) {
-    rows = describeTopic(overrides, settings, null)
-    described.set(key, rows)
-  }
+  const rows = described.getOrInsertComputed(key, () => describeTopic(overrides, settings, null))
   return rows
 }
 

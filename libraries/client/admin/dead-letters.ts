@@ -295,8 +295,7 @@ export class DeadLetters {
       if (letters.length === 0 && this.#key !== undefined) continue
       // Without the permission to record a replay, fail before any job is produced.
       if (kept.size === 0) await prepareMark(0)()
-      const except = kept.get(partition) ?? []
-      kept.set(partition, except)
+      const except = kept.getOrInsert(partition, [])
       let at = 0
       do {
         // Any of the jobs may find its ID in use, and those that are added must still be marked.
@@ -347,8 +346,7 @@ export class DeadLetters {
       if (letters.length === 0 && this.#key !== undefined) continue
       // Without the permission to record a replay, fail before the handler is called.
       if (!kept.has(partition)) await prepareMark(0)()
-      const except = kept.get(partition) ?? []
-      kept.set(partition, except)
+      const except = kept.getOrInsert(partition, [])
       let end = nextOffset
       for (const letter of letters) {
         const { offset, key } = letter.record

@@ -103,8 +103,7 @@ export async function diskUsage(requests: AdminRequests): Promise<DiskUsage> {
     const free = results.map(({ usableBytes }) => usableBytes).filter((bytes) => bytes >= 0)
     if (free.length > 0) disks.push({ nodeId, freeBytes: free.reduce((sum, bytes) => sum + bytes) })
     for (const { name, partitions } of results.flatMap(({ topics }) => topics)) {
-      const sizes = replicas.get(name) ?? []
-      replicas.set(name, sizes)
+      const sizes = replicas.getOrInsert(name, [])
       for (const { partitionIndex: index, partitionSize, isFutureKey } of partitions) {
         if (!isFutureKey) sizes[index] = (sizes[index] ?? new Map()).set(nodeId, partitionSize)
       }

@@ -189,7 +189,7 @@ export class Subscription {
     }
     const failing = this.#fetcher.failingSince(lateMs)
     if (failing.length > 0) return unready('stalled', `cannot fetch ${failing.join(', ')}`)
-    if ([...this.#openings.values()].some((sinceMs) => sinceMs < lateMs))
+    if (this.#openings.values().some((sinceMs) => sinceMs < lateMs))
       return unready('stalled', 'cannot look up the offsets at which to start')
     if (this.listener.busySinceMs < lateMs)
       return unready('stalled', 'onAssigned or onRevoked has not finished')

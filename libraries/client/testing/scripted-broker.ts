@@ -85,8 +85,7 @@ export class ScriptedBroker {
   }
 
   log(topic: string): NewRecord[] {
-    if (!this.#logs.has(topic)) this.#logs.set(topic, [])
-    return this.#logs.get(topic)!
+    return this.#logs.getOrInsert(topic, [])
   }
 
   values(topic: string): string[] {

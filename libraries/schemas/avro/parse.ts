@@ -243,7 +243,7 @@ export function isDefaultOf(type: AvroType, json: unknown): boolean {
     case 'record':
       return (
         isObject(json) &&
-        [...type.fields.values()].every((field) => {
+        type.fields.values().every((field) => {
           const given = own(json, field.name)
           return given === undefined ? field.default !== undefined : isDefaultOf(field.type, given)
         })

@@ -135,7 +135,7 @@ function checkMembers(type: Message | Enum): void {
 
 function checkMessage({ fullName, fields, oneofs, isMapEntry }: Message): void {
   const used = new Set(fields.map(({ oneof }) => oneof))
-  const empty = [...oneofs.keys()].find((name) => !used.has(name))
+  const empty = oneofs.keys().find((name) => !used.has(name))
   if (empty !== undefined) throw invalid(`${fullName}.${empty}`, 'the oneof has no fields')
   if (isMapEntry && !MAP_KEY.test(fields[0]!.type)) {
     throw invalid(fullName, 'the key of a map must be an integer, a bool or a string')

@@ -118,7 +118,7 @@ export function decodeOptions(
       const own = fieldOf(message, number)
       const extension = own
         ? undefined
-        : [...symbols.extensions.values()].find(({ field, extended }) => {
+        : symbols.extensions.values().find(({ field, extended }) => {
             return extended.fullName === message.fullName && field.number === number
           })
       const field = own ?? extension?.field

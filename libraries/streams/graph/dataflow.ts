@@ -21,8 +21,7 @@ export function reachable<T>(items: readonly T[], next: (item: T) => readonly T[
 export function memoized<T>(compute: (node: Node) => T): (node: Node) => T {
   const known = new Map<Node, T>()
   return (node) => {
-    if (!known.has(node)) known.set(node, compute(node))
-    return known.get(node)!
+    return known.getOrInsertComputed(node, () => compute(node))
   }
 }
 

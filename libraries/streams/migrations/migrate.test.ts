@@ -48,8 +48,7 @@ class Topics {
   readonly #logs = new Map<string, Entry[]>()
 
   logOf(name: string): Entry[] {
-    if (!this.#logs.has(name)) this.#logs.set(name, [])
-    return this.#logs.get(name)!
+    return this.#logs.getOrInsert(name, [])
   }
 
   async restore({ changelog, rewrite }: StoreSource, end?: number): Promise<MemoryStore> {

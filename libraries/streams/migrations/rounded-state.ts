@@ -118,6 +118,6 @@ class Evidence {
   }
 
   get rounded(): string | undefined {
-    return [...this.#places.values()].find((example) => example !== null) ?? undefined
+    return this.#places.values().find((example) => example !== null) ?? undefined
   }
 }

@@ -199,7 +199,7 @@ export class Tasks {
     const inputs = this.partitions
     if (inputs.some(({ buffer, isOwn }) => buffer !== undefined && !isOwn)) return 'reports'
     const isDependent = this.#plans.some(({ peers, inputs, loops }) => {
-      const mayLoop = loops.length > 0 || [...inputs.values()].some((one) => one.mayLoop)
+      const mayLoop = loops.length > 0 || inputs.values().some((one) => one.mayLoop)
       return mayLoop || peers.length > 0
     })
     return isDependent ? 'time' : undefined

@@ -150,7 +150,7 @@ describe('uncommitted state', () => {
         .final()
         .to(results, (_, { key }) => key)
     }).open()
-    const hasWindow = () => [...bench.store.rows.keys()].some((key) => key.endsWith('0'))
+    const hasWindow = () => bench.store.rows.keys().some((key) => key.endsWith('0'))
     bench.process(1, HOUR_MS)
     const first = bench.take()
     bench.process(1, 2 * HOUR_MS)

@@ -198,8 +198,7 @@ class Tally {
   ): void {
     const { groupId, kind, state, memberCount, rebalancingMs, offsets } = stats
     const key = `${state} ${kind}`
-    if (!this.#counts.has(key)) this.#counts.set(key, { state, protocol: kind, count: 0 })
-    this.#counts.get(key)!.count++
+    this.#counts.getOrInsertComputed(key, () => ({ state, protocol: kind, count: 0 })).count++
     if (stats.isUnused) {
       this.#unusedCount++
       return
@@ -236,8 +235,7 @@ class Tally {
     let committedMs = 0
     for (const [topic, partitions] of offsets) {
       const key = candidate.group.memberCount > 0 ? `${topic} with members` : topic
-      if (!this.#lowest.has(key)) this.#lowest.set(key, new Map())
-      const lowest = this.#lowest.get(key)!
+      const lowest = this.#lowest.getOrInsertComputed(key, () => new Map())
       for (const [index, { offset, commitTimestampMs }] of partitions) {
         committedMs = Math.max(committedMs, commitTimestampMs)
         const isLowest = offset >= 0 && offset < (lowest.get(index)?.offset ?? Infinity)

@@ -131,8 +131,7 @@ class GroupHistory {
   #addProgress(offsets: readonly Measured[], atMs: number): void {
     const totals = new Map<string, { lag: number; advance: number }>()
     for (const { topic, partition, offset, lag } of offsets) {
-      const total = totals.get(topic) ?? { lag: 0, advance: 0 }
-      totals.set(topic, total)
+      const total = totals.getOrInsertComputed(topic, () => ({ lag: 0, advance: 0 }))
       total.lag += lag
       const before = this.#offsets.get(keyOf(topic, partition)) ?? offset
       if (offset > before) total.advance += offset - before
@@ -280,8 +279,7 @@ export class GroupSamples {
   async #sampleBatch(groups: readonly GroupSnapshot[], atMs: number): Promise<void> {
     const histories = groups.map((group) => {
       const { groupId } = group
-      const history = this.#histories.get(groupId) ?? new GroupHistory()
-      this.#histories.set(groupId, history)
+      const history = this.#histories.getOrInsertComputed(groupId, () => new GroupHistory())
       history.droppedTopics = this.#droppedTopicsOf(group) ?? history.droppedTopics
       return history
     })
@@ -342,8 +340,7 @@ export class GroupSamples {
   /** Records the end of a partition, and returns when the record at the position arrived. */
   #arrivalMs({ topic, partition, offset }: Position, endOffset: number, atMs: number): number {
     const key = keyOf(this.#node.quorum.image.topics.get(topic)?.id ?? '', partition)
-    const history = this.#logEnds.get(key) ?? new LogEndHistory()
-    this.#logEnds.set(key, history)
+    const history = this.#logEnds.getOrInsertComputed(key, () => new LogEndHistory())
     history.add(atMs, endOffset)
     return history.arrivalMs(offset)
   }

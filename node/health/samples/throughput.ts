@@ -106,11 +106,7 @@ export class ThroughputMeter {
     let count = 0
     const active = new Map<Flow, Track>()
     yield* walk(flows, (flow) => {
-      let track = this.#tracks.get(flow)
-      if (track === undefined) {
-        track = new Track()
-        this.#tracks.set(flow, track)
-      }
+      const track = this.#tracks.getOrInsertComputed(flow, () => new Track())
       const { recordsIn, controlRecordsIn, bytesIn } = flow.traffic
       track.add(slot, recordsIn - controlRecordsIn, bytesIn)
       // A partition that was absent from the last sample had counters of 0. A new track starts with

@@ -151,12 +151,12 @@ export class ControlCluster {
   }
 
   get leader(): ControlNode | undefined {
-    return [...this.nodes.values()].find(({ id, quorum }) => quorum.leaderId === id)
+    return this.nodes.values().find(({ id, quorum }) => quorum.leaderId === id)
   }
 
   get follower(): ControlNode {
     const leader = this.leader
-    const found = [...this.nodes.values()].find((node) => node !== leader)
+    const found = this.nodes.values().find((node) => node !== leader)
     assert.ok(leader !== undefined && found !== undefined)
     return found
   }

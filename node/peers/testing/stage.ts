@@ -58,8 +58,7 @@ export function realStage(certificatesOf?: (nodeId: number) => NodeCertificates)
     ...realDriver,
     isSimulated: false,
     place(nodeId) {
-      const own = lines.get(nodeId) ?? []
-      lines.set(nodeId, own)
+      const own = lines.getOrInsert(nodeId, [])
       const logger = new SimLogger(() => realClock.monotonicMs(), {}, own)
       const certificates = certificatesOf?.(nodeId)
       const proof = certificates === undefined ? {} : { certificates }

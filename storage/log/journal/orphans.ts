@@ -32,8 +32,10 @@ export async function quarantineEntries(
     .filter((entry) => !isStored(disk, pathOf(folder, entry), entry))
     .map((entry) => {
       // Leave out the part of the segment that precedes its first entry.
-      if (!starts.has(entry.baseOffset)) starts.set(entry.baseOffset, entry.position)
-      return { ...entry, position: entry.position - starts.get(entry.baseOffset)! }
+      return {
+        ...entry,
+        position: entry.position - starts.getOrInsert(entry.baseOffset, entry.position),
+      }
     })
   if (entries.length === 0) return undefined
   const path = `${log.directory}/${removedStem(log.name)}.${random.bytes(16).toString('hex')}-stray`

@@ -78,8 +78,7 @@ export class LogOpener {
   ): Promise<void> {
     const configs = new Map<string, LogConfig>()
     this.#configOf = (topic) => {
-      const config = configs.get(topic) ?? configOf(topic)
-      configs.set(topic, config)
+      const config = configs.getOrInsertComputed(topic, () => configOf(topic))
       return config
     }
     await this.#each([...listed], (next) => this.#try(next, undefined))

@@ -156,8 +156,7 @@ export class Model {
     for (const batch of this.batches) {
       const { producerId, marker, records } = batch
       if (!batch.isTransactional) continue
-      const pending = open.get(producerId) ?? []
-      open.set(producerId, pending)
+      const pending = open.getOrInsert(producerId, [])
       for (const { offset } of records) pending.push(offset)
       if (marker === undefined) continue
       if (marker === 'abort') for (const offset of pending) offsets.add(offset)

@@ -4,8 +4,9 @@
  * At the peak, it starts the service a second time, and kills and restarts a node. The death of a
  * node is a result, and ends the run.
  */
-import { join } from 'node:path'
+
 import { type ChildProcess, fork } from 'node:child_process'
+import { join } from 'node:path'
 import type { ChurnCounts } from '../../rig/churn.ts'
 import { type ServerOptions, sleep } from '../../rig/processes.ts'
 import { ServerGroup, waitUntilInSync } from '../../rig/server-group.ts'

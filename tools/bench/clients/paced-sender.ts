@@ -77,7 +77,7 @@ export class PacedSender {
   async stop(withinMs: number): Promise<void> {
     clearInterval(this.#timer)
     const untilMs = performance.now() + withinMs
-    const isWaiting = () => [...this.#brokers.values()].some(({ sentAtMs }) => sentAtMs.length > 0)
+    const isWaiting = () => this.#brokers.values().some(({ sentAtMs }) => sentAtMs.length > 0)
     while (isWaiting() && performance.now() < untilMs) {
       await new Promise((resolve) => setTimeout(resolve, PERIOD_MS))
     }

@@ -2,10 +2,11 @@
  * Reads the server's CPU time and memory, and the machine's steal time, from the operating system.
  * Also provides a calibration loop that measures the machine's current speed.
  */
-import { join } from 'node:path'
+
 import { fork } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
+import { join } from 'node:path'
 import { crc32c } from '../../../base/crc32c.ts'
 import type { LoadJob, LoadResult } from '../clients/load-job.ts'
 

@@ -12,7 +12,7 @@
  */
 
 import { execFile } from 'node:child_process'
-import { resolve, join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
 import { moduleIn } from '../../rig/checkouts.ts'
 import { startServer } from '../../rig/processes.ts'

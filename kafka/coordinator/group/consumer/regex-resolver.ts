@@ -150,7 +150,7 @@ export class RegexResolver {
     }
     resolution.isRunning = false
     // The run is repeated if a member with other permissions has joined in the meantime.
-    const isComplete = [...resolution.viewers.values()].every((one) => viewers.has(one.identity))
+    const isComplete = resolution.viewers.values().every((one) => viewers.has(one.identity))
     if (isComplete && this.#record(resolution, topics) === NONE) resolution.isUnsafe = false
     else resolution.changed = 'all'
   }

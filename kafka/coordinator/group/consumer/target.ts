@@ -36,11 +36,9 @@ const subscriptionKeys = new WeakMap<MemberMetadata, string>()
 
 /** Returns a string that is equal for members with the same subscription. */
 export function subscriptionKey(member: MemberMetadata): string {
-  let key = subscriptionKeys.get(member)
-  if (key === undefined) {
-    key = JSON.stringify([member.subscribedTopicRegex ?? '', member.subscribedTopicNames])
-    subscriptionKeys.set(member, key)
-  }
+  const key = subscriptionKeys.getOrInsertComputed(member, () =>
+    JSON.stringify([member.subscribedTopicRegex ?? '', member.subscribedTopicNames]),
+  )
   return key
 }
 

@@ -67,13 +67,11 @@ export class ShareGroup implements Group {
 
   /** True if the share coordinator has yet to create or delete some state. */
   get isChanging(): boolean {
-    return [...this.topics.values()].some(
-      (one) => one.isDeleting || one.requested > one.initialized,
-    )
+    return this.topics.values().some((one) => one.isDeleting || one.requested > one.initialized)
   }
 
   isSubscribedTo(topic: string): boolean {
-    return [...this.members.values()].some((one) => one.subscribedTopicNames.includes(topic))
+    return this.members.values().some((one) => one.subscribedTopicNames.includes(topic))
   }
 
   expiryBasis(): undefined {

@@ -105,7 +105,7 @@ export class PendingFetch implements DelayedFetch {
 
   #isComplete(): boolean {
     if (!this.#budget.isUnused || this.#hasNewError) return true
-    return this.#options.isHurried && ![...this.#watched.values()].some((one) => one.isReading)
+    return this.#options.isHurried && !this.#watched.values().some((one) => one.isReading)
   }
 
   #expire(): void {

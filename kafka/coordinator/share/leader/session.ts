@@ -150,7 +150,7 @@ export class ShareSession implements RecordWaiter {
   }
 
   holdsSuspect(): boolean {
-    return [...this.partitions.values()].some(({ led }) => led?.state?.holdsSuspect(this.memberId))
+    return this.partitions.values().some(({ led }) => led?.state?.holdsSuspect(this.memberId))
   }
 
   close(isOrderly: boolean): void {

@@ -266,7 +266,7 @@ export class QueuePartition {
     const found = await this.#log.lookUp(offsets)
     const needsProgress = (one: Step | string) =>
       typeof one !== 'string' && this.jobs.needsProgressToFire(one)
-    const isAsked = due.length > 0 && [...found.values()].some(needsProgress)
+    const isAsked = due.length > 0 && found.values().some(needsProgress)
     const progress = isAsked ? await this.#readProgress(true) : undefined
     if (!this.isOpen) return
     const situation = {

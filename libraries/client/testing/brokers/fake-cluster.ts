@@ -174,7 +174,7 @@ export class FakeCluster {
     }
     return {
       topic: (name) => ports.get(name),
-      topicById: (id) => [...ports.values()].find((topic) => topic.id === id),
+      topicById: (id) => ports.values().find((topic) => topic.id === id),
       leader: ({ name }, index) => this.#believed(nodeId, name)[index]!,
       endpoint: (id) => this.#endpoint(id),
     }
