@@ -151,7 +151,7 @@ describe('calendar windows', () => {
   })
 
   it('do not return to a day when the clocks are put back across midnight', () => {
-    const startMs = Date.parse('2006-10-29T00:00-02:30')
+    const startMs = Temporal.Instant.from('2006-10-29T00:00-02:30').epochMilliseconds
     const day = new Calendar('day', 'America/St_Johns').periodAt(startMs + HOUR_MS / 2)
     assert.deepEqual(day, { startMs, endMs: startMs + 25 * HOUR_MS })
   })
