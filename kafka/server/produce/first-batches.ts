@@ -14,8 +14,8 @@ export const GIVEN_UP_MS = 60_000
 /** The number of entries in each table, at about 200 bytes each. */
 export const WAITING_MAX = 50_000
 /**
- * The clients that send an older Produce request, such as KafkaJS and Sarama, wait for the outcome
- * of a batch before they use another connection. KafkaJS also loses records after a needless error.
+ * The clients that send an older Produce request, such as KafkaJS, wait for the outcome of a batch
+ * before they use another connection. KafkaJS also loses records after a needless error.
  */
 export const OVERTAKES_SINCE = 8
 
