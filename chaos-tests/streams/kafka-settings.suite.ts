@@ -103,7 +103,7 @@ async function makeTopics(name: string): Promise<void> {
 /** Creates a user with only the ACLs that the manual lists as required for an application. */
 async function userFor(name: string): Promise<StartOptions> {
   const password = (await odradek(`user add ${name}`)).trim()
-  await odradek(`acl allow read write --user ${name} --topic ${name}- --prefix`)
+  await odradek(`acl allow read write describe-configs --user ${name} --topic ${name}- --prefix`)
   await odradek(`acl allow read --user ${name} --group ${name}`)
   await odradek(`acl allow write --user ${name} --transactional-id ${name}- --prefix`)
   return { ...optionsFor(ports.sasl), sasl: { user: name, password } }

@@ -26,7 +26,7 @@ const REQUIRED: readonly Acl['operation'][] = ['read', 'write', 'delete', 'creat
 describe('a table with a row of 1.5 MB', () => {
   const cases = [
     { topics: 'that it creates', exist: false, operations: REQUIRED },
-    { topics: 'whose size limit it may not read', exist: true, operations: REQUIRED },
+    { topics: 'that it may only use', exist: true, operations: REQUIRED },
     { topics: 'that it may not alter', exist: true, operations: [...REQUIRED, 'describeConfigs'] },
   ] as const
   for (const { topics, exist, operations } of cases) {

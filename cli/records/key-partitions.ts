@@ -20,9 +20,8 @@ export async function partitionsWithKey(
   key: Uint8Array,
 ): Promise<number[] | undefined> {
   if (!(await topicExists(cluster, topic))) return undefined
-  // A topic whose settings are hidden may be compacted.
-  const policy = (await topicSetting(cluster, topic, 'cleanup.policy')) ?? 'compact'
-  if (!policy.includes('compact')) return undefined
+  const policy = await topicSetting(cluster, topic, 'cleanup.policy')
+  if (!policy?.includes('compact')) return undefined
   const ranges = await lookUpRanges(remoteRequests(cluster), topic)
   if (ranges.length < 2) return undefined
   const found: number[] = []

@@ -1,7 +1,7 @@
 /** Converts between JSON and the schemas of a topic, for `--schema`. */
 import { messageOf, UserError } from '../../base/errors.ts'
-import { readConfigs } from '../../libraries/client/admin/configs.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
+import { readMeaning } from '../../libraries/client/admin/topic-setting.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
 import type { ProducerRecord } from '../../libraries/client/producer.ts'
@@ -82,8 +82,8 @@ export function jsonDecoder(
   options: RegistryOptions & TopicOptions,
 ) {
   const hasRecordKeys = async () => {
-    // A consumer need not have the permission to read the settings.
-    const configs = await readConfigs(remoteRequests(cluster), { topic }).catch(() => undefined)
+    // Only other brokers hide the settings from a reader, and those lack this one.
+    const configs = await readMeaning(remoteRequests(cluster), topic).catch(() => undefined)
     return /RecordName/.test(configs?.get('confluent.key.subject.name.strategy')?.value ?? '')
   }
   let parts: Record<Part, TopicJson> | undefined

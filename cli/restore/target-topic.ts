@@ -3,15 +3,11 @@
 import { UserError } from '../../base/errors.ts'
 import { realRandom } from '../../base/real/random.ts'
 import { commandOf } from '../../base/shell-command.ts'
-import {
-  CLUSTER_AUTHORIZATION_FAILED,
-  TOPIC_AUTHORIZATION_FAILED,
-  UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../base/wire/errors.ts'
-import { readConfigs } from '../../libraries/client/admin/configs.ts'
+import { CLUSTER_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
 import { lookUpRange } from '../../libraries/client/admin/offset-lookup.ts'
 import { diskUsage } from '../../libraries/client/admin/rebalance.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
+import { readMeaning } from '../../libraries/client/admin/topic-setting.ts'
 import { createTopic } from '../../libraries/client/admin/topics.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { check, hasCode, KafkaError } from '../../libraries/client/errors.ts'
@@ -52,11 +48,8 @@ export async function assess(cluster: Cluster, source: Source, to: Target): Prom
     const message = `partition ${topic}:${partition} does not exist; create it with: ${command}`
     throw new UserError(message, EXIT.notFound)
   }
-  const settings = await settingsOf(cluster, topic)
-  if (settings === undefined) {
-    const reason = `the settings of ${topic} are unknown without the DescribeConfigs permission`
-    return { partitionCount, obstacles: [{ effect: 'deleted', reason }] }
-  }
+  const configs = await readMeaning(remoteRequests(cluster), topic)
+  const settings = toSettings([...configs].map(([name, { value }]) => ({ name, value })))
   const isLimited = Number(settings.get('retention.bytes') ?? -1) >= 0
   const obstacles = obstaclesOf(
     cluster,
@@ -66,17 +59,6 @@ export async function assess(cluster: Cluster, source: Source, to: Target): Prom
   )
   if (hasPolicy(settings, 'compact')) obstacles.push(...(await overwrites(cluster, source, to)))
   return { partitionCount, obstacles }
-}
-
-/** Returns the effective settings, or undefined if this user may not read them. */
-async function settingsOf(cluster: Cluster, topic: string): Promise<Settings | undefined> {
-  try {
-    const configs = await readConfigs(remoteRequests(cluster), { topic })
-    return toSettings([...configs].map(([name, { value }]) => ({ name, value })))
-  } catch (error) {
-    if (hasCode(error, [TOPIC_AUTHORIZATION_FAILED])) return undefined
-    throw error
-  }
 }
 
 function toSettings(configs: readonly { name: string; value: string | null }[]): Settings {

@@ -160,12 +160,7 @@ export class Query {
     if (isLatest !== isHistory) return isLatest
     if (isLatest) throw new UserError(`--latest and --history both name ${topic}`, EXIT.usage)
     const policy = await topicSetting(this.#cluster, topic, 'cleanup.policy')
-    if (policy !== null) return policy?.includes('compact') === true
-    throw new UserError(
-      `without DescribeConfigs on ${topic}, it is unknown whether the topic is compacted; pass ` +
-        `--history ${topic} for all records, or --latest ${topic} for the newest of each key`,
-      EXIT.denied,
-    )
+    return policy?.includes('compact') === true
   }
 
   /** Runs a statement, which DuckDB may expand to several. The last stops at its first rows. */

@@ -308,7 +308,7 @@ describe('cli/sql', () => {
     })
   }
 
-  it('does not guess whether a topic is compacted if its settings are hidden', async () => {
+  it('finds out whether a topic is compacted with only Read', async () => {
     const settings = {
       'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
       'allow.everyone.if.no.acl.found': 'true',
@@ -321,9 +321,7 @@ describe('cli/sql', () => {
     try {
       await exitCodeOf(...'acl allow read --user ANONYMOUS --topic hidden'.split(' '))
       const query = ['sql', 'select count(*) from hidden']
-      assert.equal(await exitCodeOf(...query), EXIT.denied)
-      for (const option of ['--latest', '--history'])
-        assert.equal(await exitCodeOf(...query, option, 'hidden'), 0)
+      assert.equal(await exitCodeOf(...query), EXIT.ok)
     } finally {
       await guarded.stop()
     }

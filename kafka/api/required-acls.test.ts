@@ -68,7 +68,9 @@ const KAFKA: Readonly<Record<string, string>> = {
   ConsumerGroupHeartbeat: 'describe topic, read group',
   CreateAcls: 'alter cluster',
   DeleteAcls: 'alter cluster',
-  DescribeConfigs: 'describeConfigs cluster, describeConfigs group, describeConfigs topic',
+  // Read and Write are Odradek's addition, for the settings that define a topic's meaning.
+  DescribeConfigs:
+    'describeConfigs cluster, describeConfigs group, describeConfigs topic, read topic, write topic',
   AlterConfigs: 'alterConfigs cluster, alterConfigs group, alterConfigs topic',
   DescribeLogDirs: 'describe cluster',
   SaslAuthenticate: 'anybody',
@@ -165,6 +167,22 @@ describe('required ACLs of each API', () => {
     const clients = definitions.filter((api) => !internalApis.includes(api))
     assert.deepEqual(Object.fromEntries(clients.map((api) => [api.name, namesOf(api)])), KAFKA)
     assert.ok(internalApis.every(({ requiredAcls }) => requiredAcls === 'nodes'))
+  })
+
+  it("reveal only a topic's meaning to its readers and writers", () => {
+    const api = definitions.find(({ name }) => name === 'DescribeConfigs')!
+    const meaning = ['cleanup.policy', 'retention.ms']
+    for (const granted of ['read', 'write', 'describe', 'delete']) {
+      for (const resourceType of [2, 4, 32]) {
+        for (const configurationKeys of [meaning, [...meaning, 'min.insync.replicas'], [], null]) {
+          const permissions = new FakeAuthorizer((to) => to === granted)
+          const request = { resources: [{ resourceType, resourceName: '1', configurationKeys }] }
+          const isShown = pass(api, { apiVersion: 4, permissions }, request, () => true) === true
+          const isUser = resourceType === 2 && (granted === 'read' || granted === 'write')
+          assert.equal(isShown, isUser && configurationKeys === meaning)
+        }
+      }
+    }
   })
 
   for (const api of definitions) {

@@ -4,6 +4,7 @@
  */
 import { CLUSTER_NAME, type Operation, type Resource } from '../../base/security/acls.ts'
 import { ZERO_UUID } from '../../base/wire/schema.ts'
+import { namesOnlyMeaning } from '../../base/wire/topic-meaning.ts'
 
 /** One required permission. `T` is the request, or the part of it, that needs the permission. */
 export interface Need<T> {
@@ -82,6 +83,7 @@ export function topicName(
 interface ConfigResource {
   readonly resourceType: number
   readonly resourceName: string
+  readonly configurationKeys?: readonly string[] | null
 }
 
 const TOPIC_CONFIG = 2
@@ -95,8 +97,14 @@ export function configNeeds(
 ): readonly Need<ConfigResource>[] {
   const nameIf = (type: number) => (asked: ConfigResource) =>
     asked.resourceType === type ? asked.resourceName : undefined
+  const name = ({ resourceName, configurationKeys = null }: ConfigResource) =>
+    namesOnlyMeaning(configurationKeys) ? resourceName : undefined
+  const users: Need<ConfigResource>[] = [
+    { to: 'read', on: 'topic', name },
+    { to: 'write', on: 'topic', name },
+  ]
   return [
-    { to, on: 'topic', name: nameIf(TOPIC_CONFIG) },
+    { to, on: 'topic', name: nameIf(TOPIC_CONFIG), or: to === 'describeConfigs' ? users : [] },
     { to, on: 'group', name: nameIf(GROUP_CONFIG) },
     {
       to,

@@ -38,6 +38,7 @@ import {
   topicExists,
   writeConfigs,
 } from '../client/admin/setup.ts'
+import { topicSetting } from '../client/admin/topic-setting.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { contextOf, hasCode } from '../client/errors.ts'
 import type { Log } from '../client/observe/log.ts'
@@ -431,15 +432,11 @@ async function apply(found: Found, plan: GroupPlan, settings: Configs, validateO
 const lettersAclOf = ({ deadLetter }: GroupPlan): string =>
   `the worker needs the ACLs Write and DescribeConfigs on its dead-letter topic ${deadLetter}`
 
-/** Returns the size limit that lets any job of a queue be a dead letter, if the ACLs show it. */
+/** Returns the size limit that lets any job of a queue be a dead letter. */
 async function roomFor(cluster: Cluster, queue: string): Promise<Configs> {
-  try {
-    const limit = (await readConfigs(cluster, { topic: queue })).get(MAX_BYTES)
-    return { [MAX_BYTES]: `${Math.min(Number(limit!.value) + LETTER_HEADER_BYTES, INT_MAX)}` }
-  } catch (error) {
-    if (!hasCode(error, DENIED)) throw error
-    return {}
-  }
+  const limit = await topicSetting(cluster, queue, MAX_BYTES)
+  if (limit === undefined) return {}
+  return { [MAX_BYTES]: `${Math.min(Number(limit) + LETTER_HEADER_BYTES, INT_MAX)}` }
 }
 
 /** Creates the dead-letter topic, and checks that the broker or the worker can write to it. */

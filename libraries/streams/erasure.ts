@@ -54,7 +54,6 @@ export async function enforceDeadlines(cluster: Cluster, app: Definition): Promi
   for (const [topic, { setting, lagMs, source }] of await deadlinesOf(cluster, app)) {
     // A table that is restored from its own topic has no changelog.
     if (cluster.known(topic) === undefined) continue
-    // Without the DescribeConfigs ACL, whoever created the topic is responsible for its settings.
     if (Number((await topicSetting(cluster, topic, setting)) ?? 0) <= lagMs) continue
     if (await trySetting(cluster, topic, { [setting]: String(lagMs) })) continue
     const flags = ['--config', `${setting}=${lagMs}`]

@@ -2,17 +2,18 @@
 
 import { UserError } from '../../base/errors.ts'
 import { commandOf } from '../../base/shell-command.ts'
+import { remoteRequests } from '../client/admin/requests.ts'
 import {
   type Configs,
-  type ConfigValue,
   createTopic,
   DENIED,
   INVALID,
-  readConfigs,
+  patient,
   topicExists,
   UNLIMITED,
   writeConfigs,
 } from '../client/admin/setup.ts'
+import { readMeaning } from '../client/admin/topic-setting.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { hasCode } from '../client/errors.ts'
 import type { OwnTopic } from './graph/topics.ts'
@@ -76,14 +77,7 @@ async function create(
  * cause wrong results.
  */
 async function correct(cluster: Cluster, name: string, configs: Configs): Promise<void> {
-  let found: Map<string, ConfigValue>
-  try {
-    found = await readConfigs(cluster, { topic: name })
-  } catch (error) {
-    // Without the DescribeConfigs ACL, whoever created the topic is responsible for its settings.
-    if (hasCode(error, DENIED)) return
-    throw error
-  }
+  const found = await readMeaning(patient(remoteRequests(cluster)), name)
   let differing = Object.entries({ ...PREFERRED, ...configs }).filter(([setting, value]) => {
     return found.has(setting) && found.get(setting)!.value !== value
   })

@@ -117,9 +117,7 @@ export class ClusterTopics implements TopicFacts {
       [...this.#maxBytes.keys()].map(async (topic) => {
         if (await this.#isMissing(topic)) return
         const limit = await topicSetting(this.#cluster, topic, 'max.message.bytes')
-        // Without the DescribeConfigs ACL, only the broker can tell that a record is too large.
-        if (limit !== undefined)
-          this.#maxBytes.set(topic, limit === null ? Infinity : Number(limit))
+        if (limit !== undefined) this.#maxBytes.set(topic, Number(limit))
       }),
     )
     await this.#raiseLimits()
@@ -131,7 +129,7 @@ export class ClusterTopics implements TopicFacts {
     const rowTopics = rowTopicsOf(this.#app)
     const inputs = inputsOf(this.#app).filter((topic) => !internal.includes(topic))
     const limits = inputs.map((topic) => this.#maxBytes.get(topic) ?? 0)
-    const inputBytes = Math.max(0, ...limits.filter(Number.isFinite))
+    const inputBytes = Math.max(0, ...limits)
     // The change of a row carries both its old and its new value.
     const rowBytes = Math.max(ROW_BYTES_MIN, 2 * inputBytes + ADDED_BYTES)
     for (const topic of internal) {

@@ -56,7 +56,8 @@ export async function prepareTopics(
   for (const own of ownTopics(app, (one) => counts.get(one), backupOf)) {
     const { name, partitions } = own
     // Without the ACLs for its settings, a topic's size limit cannot be raised after its creation.
-    const isFixed = rowTopics.includes(name) && (await hasHiddenSettings(cluster, name))
+    const isNew = rowTopics.includes(name) && !(await topicExists(cluster, name))
+    const isFixed = isNew && (await hasHiddenSettings(cluster, name))
     const deadline = deadlines.get(name)
     const inherited = deadline && { [deadline.setting]: String(deadline.lagMs) }
     await prepareInternalTopic(cluster, own, isFixed ? { ...ANY_SIZE, ...inherited } : inherited)

@@ -20,14 +20,15 @@ export interface ListChange {
   readonly item: string
 }
 
-/** Returns all settings as known to any node, or to `nodeId`. Throws KafkaError or ClientError. */
+/** Returns all settings, or `names`, from any node or `nodeId`. Throws KafkaError or ClientError. */
 export function readConfigs(
   requests: AdminRequests,
   resource: ConfigResource,
   nodeId?: number,
+  names: readonly string[] | null = null,
 ): Promise<Map<string, ConfigValue>> {
   const { ownSource, to, named, checked } = partsOf(resource)
-  const body = { resources: [{ ...named, configurationKeys: null }], includeSynonyms: false }
+  const body = { resources: [{ ...named, configurationKeys: names }], includeSynonyms: false }
   return ask(
     requests,
     { to: nodeId === undefined ? to : { nodeId }, api: describeConfigs, body },

@@ -70,7 +70,7 @@ export function writeConfigs(
 }
 
 /** Also retries a missing topic, because a new one takes time to reach every node. */
-function patient(requests: AdminRequests): AdminRequests {
+export function patient(requests: AdminRequests): AdminRequests {
   const temporary = (error: unknown): never => {
     if (!hasCode(error, [UNKNOWN_TOPIC_OR_PARTITION])) throw error
     throw Object.assign(error, { isFinal: false })

@@ -1,14 +1,19 @@
-/** Reads one setting of a topic, which the client may not be authorized to do. */
+/** Reads the settings that define a topic's meaning, which on Odradek needs only Read or Write. */
 
+import { UserError } from '../../../base/errors.ts'
 import {
   TOPIC_AUTHORIZATION_FAILED,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../../base/wire/errors.ts'
+import { MEANING_SETTINGS, type MeaningSetting } from '../../../base/wire/topic-meaning.ts'
 import type { Cluster } from '../cluster.ts'
 import { hasCode } from '../errors.ts'
 import * as configs from './configs.ts'
-import { remoteRequests } from './requests.ts'
-import { readConfigs } from './setup.ts'
+import { type AdminRequests, remoteRequests } from './requests.ts'
+import { patient } from './setup.ts'
+import type { ConfigValue } from './types.ts'
+
+const EXIT_DENIED = 6
 
 /** Whether the DescribeConfigs ACL is missing. Does not wait for a topic that does not exist. */
 export function hasHiddenSettings(cluster: Cluster, topic: string): Promise<boolean> {
@@ -18,16 +23,32 @@ export function hasHiddenSettings(cluster: Cluster, topic: string): Promise<bool
   )
 }
 
-/** Returns undefined if the topic does not exist, and null if it may not be described. */
+/** Throws UserError if the user may not read the settings, and KafkaError or ClientError. */
+export async function readMeaning(
+  requests: AdminRequests,
+  topic: string,
+): Promise<Map<string, ConfigValue>> {
+  try {
+    return await configs.readConfigs(requests, { topic }, undefined, MEANING_SETTINGS)
+  } catch (cause) {
+    if (!hasCode(cause, [TOPIC_AUTHORIZATION_FAILED])) throw cause
+    const text =
+      `the settings of topic ${topic} cannot be read; grant DescribeConfigs on it. ` +
+      'On an Odradek cluster of this release, Read or Write is enough'
+    throw new UserError(text, EXIT_DENIED, { code: 'unauthorized', cause })
+  }
+}
+
+/** Returns undefined if the topic does not exist, or the broker does not know the setting. */
 export async function topicSetting(
   cluster: Cluster,
   name: string,
-  setting: string,
-): Promise<string | null | undefined> {
+  setting: MeaningSetting,
+): Promise<string | undefined> {
   try {
-    return (await readConfigs(cluster, { topic: name })).get(setting)?.value ?? null
+    const found = await readMeaning(patient(remoteRequests(cluster)), name)
+    return found.get(setting)?.value ?? undefined
   } catch (error) {
-    if (hasCode(error, [TOPIC_AUTHORIZATION_FAILED])) return null
     if (hasCode(error, [UNKNOWN_TOPIC_OR_PARTITION])) return undefined
     throw error
   }

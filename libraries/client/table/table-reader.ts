@@ -75,18 +75,12 @@ export class TableReader {
   /** The table has no changelog, so a start would not find the rows that retention deletes. */
   async #checkCompacted(topic: string): Promise<void> {
     const policy = await topicSetting(this.#cluster, topic, 'cleanup.policy')
-    if (policy === 'compact') return
-    let reason = `has cleanup.policy=${policy}`
-    if (policy == null) {
-      const own = this.fetcher.positions().filter((one) => one.topic === topic)
-      const starts = own.map((one) => this.fetcher.offset(topic, one.partition, 'earliest'))
-      if ((await Promise.all(starts)).every((offset) => offset === 0)) return
-      reason = 'has lost records, and its policy cannot be read without the DescribeConfigs ACL'
-    }
+    if (policy === 'compact' || policy === undefined) return
     const flags = ['--config', 'cleanup.policy=compact']
     throw new UserError(
-      `${this.#options.what} needs a compacted topic, but ${topic} ${reason}. Write any deleted ` +
-        `rows again after you run: ${commandOf('npx odradek topic alter', [topic], flags)}`,
+      `${this.#options.what} needs a compacted topic, but ${topic} has cleanup.policy=${policy}. ` +
+        'Write any deleted rows again after you run: ' +
+        commandOf('npx odradek topic alter', [topic], flags),
       1,
       { code: 'conflict' },
     )

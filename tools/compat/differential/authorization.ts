@@ -227,7 +227,7 @@ async function ofAdministration(side: Side): Promise<void> {
     ...TOPICS.map((resourceName) => ({ resourceType: 32, resourceName })),
   ]
   await each(side, 'resources', describeConfigs, () => ({
-    resources: resources.map((one) => ({ ...one, configurationKeys: ['retention.ms'] })),
+    resources: resources.map((one) => ({ ...one, configurationKeys: ['segment.bytes'] })),
     includeSynonyms: false,
   }))
   await each(side, 'resources', alterConfigs, () => ({
