@@ -1,7 +1,6 @@
 /** odradek cluster recover FILE: restarts the quorum from one node after most voters are lost. */
 
 import type { Command } from 'commander'
-import type { DiskLock } from '../../../base/disk.ts'
 import { UserError } from '../../../base/errors.ts'
 import { realClock } from '../../../base/real/clock.ts'
 import { RealDisk } from '../../../base/real/disk.ts'
@@ -65,66 +64,63 @@ async function recover(file: string, options: RecoverOptions): Promise<void> {
   const directories = [...new Set([...logDirectories, wanted])].filter((one) => disk.exists(one))
   rejectForeignDirectories(disk, directories)
   checkOwners(disk, directories, { nodeId })
-  const locks: (DiskLock | undefined)[] = []
-  try {
-    for (const directory of directories)
-      locks.push(await lockMetadataDirectory(disk, directory, []))
-    const deps = {
-      disk,
-      clock: realClock,
-      logger: realLogger({ level: 'error' }),
-      probe: new LogProbe(),
-      maybe: () => false,
-    }
-    const topicIds = () => new Set<string>()
-    const directory = await findMetadataLog({
-      ...deps,
-      nodeId,
-      directories,
-      wanted,
-      topicIds,
-    })
-    const meta = readMetaProperties(disk, directory)
-    if (meta === undefined) {
-      throw new UserError(`${directory} contains no metadata to recover from`)
-    }
-    const stored = await readStored({ ...deps, directory })
-    const silent = await expectQuorumLost(
-      { settings, ...meta, clusterId: meta.clusterId ?? stored.image.clusterId, stored },
-      options.commandConfig,
-    )
-    if (silent.length > 0) {
-      printStatus(
-        `warning: these voters did not respond: ${silent.join(', ')}. If they are only out of ` +
-          'reach, the cluster needs no recovery; check on their machines that they are lost',
-      )
-    }
-    if (options.acceptLoss !== true) {
-      if (stored.lost.length > 0) printStatus(describeLost(stored.lost))
-      throw new UserError(lossOf(nodeId, stored))
-    }
-    const { votersBefore, endOffset, awaitedIds, lost, isSalvaged } = await forceQuorum({
-      ...deps,
-      random: realRandom,
-      directory,
-      nodeId,
-      directoryId: meta.directoryId,
-      ...(options.lost !== undefined && { lostIds: parseNodes(options.lost) }),
-    })
-    printStatus(`node ${nodeId} is now the only voter; previous voters: ${votersBefore.join(', ')}`)
-    printStatus(`its metadata log ends at offset ${endOffset}; any later changes are lost`)
-    if (lost.length > 0) printStatus(describeLost(lost))
-    if (awaitedIds.length > 0) {
-      printStatus(`partition leaders are elected once these nodes are running too: ${awaitedIds}`)
-    }
-    if (!votersBefore.includes(nodeId)) {
-      printStatus('it was not a voter before, so set process.roles=broker,controller on it,')
-      printStatus('and add it to controller.quorum.voters on all nodes')
-    }
-    printStatus(isSalvaged ? NEXT_STEPS_AFTER_CORRUPTION : NEXT_STEPS)
-  } finally {
-    for (const lock of locks) lock?.release()
+  using locks = new DisposableStack()
+  for (const directory of directories) {
+    locks.adopt(await lockMetadataDirectory(disk, directory, []), (lock) => lock?.release())
   }
+  const deps = {
+    disk,
+    clock: realClock,
+    logger: realLogger({ level: 'error' }),
+    probe: new LogProbe(),
+    maybe: () => false,
+  }
+  const topicIds = () => new Set<string>()
+  const directory = await findMetadataLog({
+    ...deps,
+    nodeId,
+    directories,
+    wanted,
+    topicIds,
+  })
+  const meta = readMetaProperties(disk, directory)
+  if (meta === undefined) {
+    throw new UserError(`${directory} contains no metadata to recover from`)
+  }
+  const stored = await readStored({ ...deps, directory })
+  const silent = await expectQuorumLost(
+    { settings, ...meta, clusterId: meta.clusterId ?? stored.image.clusterId, stored },
+    options.commandConfig,
+  )
+  if (silent.length > 0) {
+    printStatus(
+      `warning: these voters did not respond: ${silent.join(', ')}. If they are only out of ` +
+        'reach, the cluster needs no recovery; check on their machines that they are lost',
+    )
+  }
+  if (options.acceptLoss !== true) {
+    if (stored.lost.length > 0) printStatus(describeLost(stored.lost))
+    throw new UserError(lossOf(nodeId, stored))
+  }
+  const { votersBefore, endOffset, awaitedIds, lost, isSalvaged } = await forceQuorum({
+    ...deps,
+    random: realRandom,
+    directory,
+    nodeId,
+    directoryId: meta.directoryId,
+    ...(options.lost !== undefined && { lostIds: parseNodes(options.lost) }),
+  })
+  printStatus(`node ${nodeId} is now the only voter; previous voters: ${votersBefore.join(', ')}`)
+  printStatus(`its metadata log ends at offset ${endOffset}; any later changes are lost`)
+  if (lost.length > 0) printStatus(describeLost(lost))
+  if (awaitedIds.length > 0) {
+    printStatus(`partition leaders are elected once these nodes are running too: ${awaitedIds}`)
+  }
+  if (!votersBefore.includes(nodeId)) {
+    printStatus('it was not a voter before, so set process.roles=broker,controller on it,')
+    printStatus('and add it to controller.quorum.voters on all nodes')
+  }
+  printStatus(isSalvaged ? NEXT_STEPS_AFTER_CORRUPTION : NEXT_STEPS)
 }
 
 const NEXT_STEPS = `next steps:

@@ -205,17 +205,14 @@ function readable(path: string, read: (path: string) => Buffer): string {
 
 /** Returns the tail of a file, starting at a line boundary. */
 function endOf(path: string): Buffer {
-  const file = openSync(path, 'r')
-  try {
-    const { size } = fstatSync(file)
-    const sizeBytes = Math.min(size, LOG_BYTES_MAX)
-    const bytes = Buffer.alloc(sizeBytes)
-    const length = readSync(file, bytes, 0, sizeBytes, size - sizeBytes)
-    const start = size > sizeBytes ? bytes.indexOf('\n') + 1 : 0
-    return bytes.subarray(start, length)
-  } finally {
-    closeSync(file)
-  }
+  using files = new DisposableStack()
+  const file = files.adopt(openSync(path, 'r'), closeSync)
+  const { size } = fstatSync(file)
+  const sizeBytes = Math.min(size, LOG_BYTES_MAX)
+  const bytes = Buffer.alloc(sizeBytes)
+  const length = readSync(file, bytes, 0, sizeBytes, size - sizeBytes)
+  const start = size > sizeBytes ? bytes.indexOf('\n') + 1 : 0
+  return bytes.subarray(start, length)
 }
 
 const textEntry = (name: string, text: string): TarFileInput => ({ name, data: Buffer.from(text) })
