@@ -189,7 +189,7 @@ export interface WorkOptions<T = unknown> {
   readonly delay?: Duration | undefined
   /** How long a job stays locked after its worker stops responding. Default: the broker's, 30 s. */
   readonly lockDuration?: Duration | undefined
-  /** How long `close` waits for running jobs before it aborts them. Default: 30 s. */
+  /** How long `close` waits for jobs, and a handler may outlast its `timeout`. Default: 30 s. */
   readonly closeTimeout?: Duration | undefined
   /** Called when the broker has confirmed a job's completion. It is not delivered again. */
   readonly onCompleted?: ((job: T, context: JobContext) => void) | undefined

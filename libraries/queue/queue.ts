@@ -58,7 +58,7 @@ import { QueueWorker } from './worker.ts'
 
 export { UserError, type UserErrorCode } from '../../base/errors.ts'
 export type { ReplayOptions, ReplayResult } from '../client/admin/types.ts'
-export { ClientError, KafkaError } from '../client/errors.ts'
+export { ClientError, KafkaError, ProcessingError } from '../client/errors.ts'
 export type { LogFields } from '../client/observe/log.ts'
 export type { ConnectionOptions } from '../client/options/connection-options.ts'
 export type { Duration } from '../client/options/duration.ts'

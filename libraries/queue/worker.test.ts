@@ -163,10 +163,24 @@ function slotTests(): void {
 
   it('holds the lock and the slot of a job that has timed out until its handler ends', async () => {
     add(1, 1)
-    await work({ timeout: '100ms' }, (job) => job === 0 && broker.sleep(3 * LOCK_MS))
+    const options = { timeout: '100ms', closeTimeout: 3 * LOCK_MS } as const
+    await work(options, (job) => job === 0 && broker.sleep(3 * LOCK_MS))
     await run(2 * LOCK_MS)
     assert.deepEqual([calls.length, broker.outcomes, events], [1, [], ['queue.job_overdue']])
     await run(LOCK_MS)
+    assert.deepEqual(broker.outcomes, ['release', 'accept'])
+  })
+
+  it('stops closeTimeout after a timeout that a handler ignores, once the others end', async () => {
+    broker.add('0', 1, { timeout: '100ms' })
+    add(1)
+    await work({ concurrency: 2, closeTimeout: '5s' }, (job) =>
+      job ? broker.sleep(6000) : never(),
+    )
+    await run(4500)
+    assert.deepEqual(broker.outcomes, [])
+    const stopped = broker.sim.complete(worker.finished, 2000)
+    await assert.rejects(stopped, { code: 'handler_failed', topic: 'jobs', offset: 0 })
     assert.deepEqual(broker.outcomes, ['release', 'accept'])
   })
 

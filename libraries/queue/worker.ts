@@ -11,7 +11,7 @@ import type { Random } from '../../base/random.ts'
 import { RepeatedLine } from '../../base/repeated-line.ts'
 import { Slices } from '../../base/slices.ts'
 import { UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
-import { hasCode } from '../client/errors.ts'
+import { hasCode, ProcessingError } from '../client/errors.ts'
 import type { KeepAlive } from '../client/keep-alive/keep-alive.ts'
 import type { Log } from '../client/observe/log.ts'
 import { observed } from '../client/observe/observed.ts'
@@ -91,6 +91,8 @@ export class QueueWorker<T> {
   #unconfirmed = 0
   /** The number of promises from `onCompleted` that have yet to settle. */
   #completing = 0
+  /** The number of handlers that are still running `closeTimeout` after their timeout. */
+  #stuckCount = 0
   #onProgress: (() => void) | undefined
   #closing: Promise<void> | undefined
   #isAbandoned = false
@@ -160,7 +162,8 @@ export class QueueWorker<T> {
       isFetching = false
       this.#onProgress?.()
     })
-    await this.#until(() => !isFetching && this.#jobCount === 0, this.#plan.closeTimeoutMs)
+    const isDone = () => !isFetching && this.#jobCount === this.#stuckCount
+    await this.#until(isDone, this.#plan.closeTimeoutMs)
     this.#abandon()
     const isSettled = () => !isFetching && this.#unconfirmed === 0
     await this.#until(isSettled, SETTLE_MS + this.#consumer.throttleMs)
@@ -391,17 +394,32 @@ export class QueueWorker<T> {
   /** Settles only when the handler ends, because another attempt must not run beside it. */
   async #within(timeoutMs: number, context: Context, run: () => unknown): Promise<void> {
     const { cluster, log } = this.#deps
+    const { topic, closeTimeoutMs } = this.#plan
     const after = (delayMs: number, then: () => void) =>
       void this.#timeouts.set(context, cluster.clock.after(delayMs, then))
     const text = `the job timed out after ${timeoutMs} ms`
     const report = () =>
       log(
         `${this.#nameOf(context)} has timed out, but its handler ignores the signal; ` +
-          'it keeps its lock and its slot until the handler ends',
+          `the worker stops unless it ends within closeTimeout (${closeTimeoutMs} ms)`,
         { event: 'queue.job_overdue', ...this.#fieldsOf(context) },
       )
+    let isStuck = false
+    const stop = () => {
+      isStuck = true
+      this.#stuckCount++
+      const message =
+        `the handler of ${this.#nameOf(context)} is still running ${closeTimeoutMs} ms after its ` +
+        'timeout; pass its signal to slow calls, or raise timeout'
+      const { partition, offset } = context
+      this.#fail(new ProcessingError(message, { topic, partition, offset }, new Error(text)))
+      this.#onProgress?.()
+    }
     after(timeoutMs, () => {
-      after(OVERDUE_MS, report)
+      after(OVERDUE_MS, () => {
+        report()
+        after(Math.max(0, closeTimeoutMs - OVERDUE_MS), stop)
+      })
       context.hasTimedOut = true
       context.abort(text, 'TimeoutError')
     })
@@ -411,6 +429,7 @@ export class QueueWorker<T> {
       if (!context.hasTimedOut) throw error
     } finally {
       this.#timeouts.get(context)!.cancel()
+      if (isStuck) this.#stuckCount--
     }
     if (context.hasTimedOut) throw new Error(text)
   }

@@ -128,7 +128,7 @@ function lockTests(): void {
     const seen: string[] = []
     await all.ask(Promise.all(['a1', 'a2', 'b1'].map((job) => q.add(job, { key: job[0]! }))))
     await q.work({ ordering: 'key', concurrency: 2, timeout: 300, attempts: 1 }, async (job) => {
-      if (job === 'a1') await q.client.pause(45_000)
+      if (job === 'a1') await q.client.pause(25_000)
       seen.push(job)
     })
     await q.drained()
