@@ -10,6 +10,7 @@ import { KEYS_MAX } from '../../../kafka/coordinator/share/leader/keyed-backlog.
 import { longestBacklogs } from '../../../libraries/client/admin/queues.ts'
 import { ReplayMarks } from '../../../libraries/client/admin/replay.ts'
 import { ask, remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import { growTopic } from '../../../libraries/client/admin/topics.ts'
 import { string } from '../../../libraries/client/topics/codec.ts'
 import { Reject, RetryAfter } from '../../../libraries/queue/job.ts'
 import { queueFindings } from '../../../node/health/rules/queues.ts'
@@ -206,6 +207,19 @@ describe('chaos-tests/sim: the keys of a queue', () => {
       await worker.close()
       await all.cluster.sim.runFor(500)
       assert.equal(runs, Math.min(at, rateLimit.max))
+    }
+  })
+
+  scenario('gets no new partitions while its keys have limits', async (all, q) => {
+    const grow = (count: number) =>
+      all.ask(growTopic(remoteRequests(q.client), q.name, count))
+    const rateLimit = { max: 2, per: '1h', perKey: true } as const
+    for (const [at, limit] of [{ concurrencyPerKey: 2 }, { rateLimit }].entries()) {
+      await (await q.work(limit, () => {})).close()
+      await assert.rejects(grow(at + 2), { code: POLICY_VIOLATION })
+      const none = { ordering: 'none', concurrencyPerKey: false, rateLimit: false } as const
+      await (await q.work(none, () => {})).close()
+      await grow(at + 2)
     }
   })
 

@@ -2,9 +2,9 @@
  * What the settings of topics and share groups say about job queues.
  *
  * A group's settings can make two claims on a topic: that retention keeps its unfinished records,
- * and that it gets no new partitions while the group orders it by key. The controller marks a claim
- * as denied if its author may not change the topic. The marks are a config resource of a type that
- * no client can name.
+ * and that it gets no new partitions while the group orders or limits its keys. The controller
+ * marks a claim as denied if its author may not change the topic. The marks are a config resource
+ * of a type that no client can name.
  */
 import { SHARE_TOPICS, shareTopicsOf, timerGroupOf } from '../../../base/wire/queue/share-topics.ts'
 import { isQueue, QUEUE_ENABLE } from '../../config/topic-log-config.ts'
@@ -13,6 +13,7 @@ import { type MetadataImage, overridesOf, parseConfigKey, RESOURCE } from './ima
 /** The config resource type. */
 export const DENIED_CLAIMS = 110
 const ORDERING = 'share.ordering'
+const KEY_LIMITS = ['share.key.concurrency', 'share.key.rate.limit.records']
 
 type Claim = `${'retention' | 'ordering'} ${string}`
 
@@ -20,10 +21,11 @@ type Claim = `${'retention' | 'ordering'} ${string}`
 export function claimsOf(group: string, settings: ReadonlyMap<string, string | null>) {
   const entries = shareTopicsOf(settings.get(SHARE_TOPICS))
   const claims = new Map<Claim, string>(entries.map(({ topic }) => [`retention ${topic}`, topic]))
-  const own = new Map(entries.flatMap((one) => (one.name === ORDERING ? [[one.topic, one]] : [])))
+  const own = new Map(entries.map(({ topic, name, value }) => [`${topic} ${name}`, value]))
   for (const topic of [group, ...claims.values()]) {
-    const ordering = own.get(topic)?.value ?? settings.get(ORDERING)
-    if (ordering?.trim() === 'key') claims.set(`ordering ${topic}`, topic)
+    const setting = (name: string) => own.get(`${topic} ${name}`) ?? settings.get(name)
+    const isLimited = KEY_LIMITS.some((name) => Number(setting(name)) > 0)
+    if (isLimited || setting(ORDERING)?.trim() === 'key') claims.set(`ordering ${topic}`, topic)
   }
   return claims
 }
@@ -67,7 +69,7 @@ export function groupsByQueue({ configs }: MetadataImage): Map<string, string[]>
   return groups
 }
 
-/** Returns a group that orders the topic's records by key. */
+/** Returns a group that orders or limits the topic's records by key, which each partition does. */
 export function orderingGroupOf(image: MetadataImage, topic: string): string | undefined {
   const claim = `ordering ${topic}` as const
   return [...(groupsByQueue(image).get(topic) ?? []), topic].find(

@@ -75,6 +75,21 @@ describe('kafka/metadata/security/queue-claims', () => {
     })
   }
 
+  it('keeps the partitions of a topic while a group limits its keys', () => {
+    for (const name of ['share.key.concurrency', 'share.key.rate.limit.records']) {
+      for (const [settings, group] of [
+        [{ 'share.topics': 't', [name]: '2' }, 'g'],
+        [{ 'share.topics': `t,t:${name}=2` }, 'g'],
+        [{ 'share.topics': `t,t:${name}=0`, [name]: '2' }, undefined],
+      ] as const) {
+        assert.equal(
+          orderingGroupOf(set(EMPTY_IMAGE, 'group', 'g', settings, 'create'), 't'),
+          group,
+        )
+      }
+    }
+  })
+
   it("applies a reader's claim only to a queue, whatever the name of the group", () => {
     for (const group of ['g', 't']) {
       const claimed = set(EMPTY_IMAGE, 'group', group, CLAIMS, 'read', APPEND)

@@ -373,9 +373,10 @@ function grow(
   const ordered = orderingGroupOf(image, growth.name)
   if (ordered !== undefined) {
     const message =
-      `Share group ${ordered} orders the records of topic ${growth.name} by key, and more ` +
-      'partitions would let new records overtake earlier ones. Stop the producers, let the group ' +
-      'finish, and turn its ordering off while you add partitions.'
+      `Share group ${ordered} orders or limits the records of topic ${growth.name} by key, and ` +
+      'more partitions would let new records overtake earlier ones and exceed those limits. Stop ' +
+      'the producers, let the group finish, and turn off share.ordering, share.key.concurrency ' +
+      'and share.key.rate.limit.records while you add partitions.'
     return { error: POLICY_VIOLATION, message }
   }
   const added = growth.count - length
