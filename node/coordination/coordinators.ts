@@ -98,12 +98,14 @@ export class Coordinators {
       () => partitions.image,
       () => member.settings(),
     )
+    const budgetBytes = () => limitOf(member.settings(), world.heapBytes)
     const shareTopic = lookUp(SHARE_STATE_TOPIC)
     this.shares = new Shares({
       ...deps,
       ...common,
       cluster: this.cluster,
       stateTopic: shareTopic,
+      budgetBytes,
       groups: () => this.groups,
     })
     this.groups = new GroupCoordinator({
@@ -111,7 +113,7 @@ export class Coordinators {
       share: { states: this.shares.calls, measure: (positions) => deps.lags.measure(positions) },
       logStartOffsets: (wanted) => deps.lags.logStartOffsets(wanted),
       emptyOffsets: (wanted) => deps.lags.emptyOffsets(wanted),
-      budgetBytes: () => limitOf(member.settings(), world.heapBytes),
+      budgetBytes,
       options: groupOptions(settings),
       cluster: this.cluster,
       stateTopic: offsetsTopic,

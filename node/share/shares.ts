@@ -26,6 +26,8 @@ export interface SharesDeps extends Pick<GroupQueriesDeps, 'relay' | 'groups'> {
   readonly maybe: (name: string) => boolean
   readonly heapShortage: HeapShortage
   readonly admitState: AdmitState
+  /** `client.state.max.bytes` */
+  readonly budgetBytes: () => number
   readonly partitions: Partitions
   readonly cluster: ClusterView
   readonly controller: ControllerPort
@@ -82,6 +84,7 @@ export class Shares {
       sessionsMax: number('group.share.max.share.sessions'),
       fetchBytesMax: number('fetch.max.bytes'),
       admitState: deps.admitState,
+      budgetBytes: deps.budgetBytes,
     })
     const led = this.fetches.partitions
     const replays = new GroupQueries(deps)

@@ -29,7 +29,7 @@ const keyState = struct({
   writeId: int64(),
   previousId: int64(),
   frontier: int64(),
-  /** The number of records below `countedTo` that have not started. It serves only for the lag. */
+  /** The number of records below `countedTo` that have not started. It may be too high. */
   waitingCount: int64(),
   countedTo: int64(),
   keys: array(storedKey),
@@ -56,6 +56,10 @@ export class KeyPositions {
     this.merge(state)
   }
 
+  get keyCount(): number {
+    return this.#keys.size
+  }
+
   /** The last write, which has only some of the keys. */
   get latest(): Omit<KeyState, 'keys' | 'pastStarts'> {
     return this.#latest
@@ -80,6 +84,13 @@ export class KeyPositions {
       else this.#keys.set(key.keyId, key)
     }
   }
+}
+
+/** Drops all progress, and keeps the starts that count towards the rate limits of keys. */
+export function resetKeys(state: KeyState, startOffset: number): KeyState {
+  const rated = state.keys.filter(({ used, reserved }) => used + reserved > 0)
+  const keys = rated.map((key) => ({ ...key, position: NO_POSITION }))
+  return { ...state, frontier: startOffset, countedTo: startOffset, waitingCount: 0, keys }
 }
 
 /** Drops the offsets from `endOffset` on. */

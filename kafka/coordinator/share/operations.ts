@@ -31,7 +31,7 @@ export const SUMMARIZE = 1
 export const READ = 2
 /** Merges `startOffset`, `batches` and `keyStates` into the state. */
 export const WRITE = 3
-/** Replaces the state with `startOffset` in a new state epoch. */
+/** Replaces the progress with `startOffset` in a new state epoch. */
 export const RESET = 4
 export const DELETE = 5
 /** Returns and borrows permits under the topic's rate limit. It needs no state and no epoch. */

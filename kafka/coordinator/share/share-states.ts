@@ -18,7 +18,7 @@ import { type Change, confirm, type Decision, response } from '../decision.ts'
 import type { CoordinatorLog } from '../log.ts'
 import type { ShardPort, StateMachine } from '../shard.ts'
 import { ScheduledTask } from '../timers.ts'
-import { KeyPositions, type KeyState, truncateKeys } from './key-positions.ts'
+import { KeyPositions, type KeyState, resetKeys, truncateKeys } from './key-positions.ts'
 import {
   BORROW,
   DELETE,
@@ -81,6 +81,8 @@ type StateDecision = Decision<StateResult, ShareStateRecord>
 
 /** The heap size of the state of a share-partition that has few records in flight. */
 export const SHARE_STATE_BYTES = 700
+/** The heap size of a stored batch, and that of a stored key. */
+const ENTRY_BYTES = 100
 const INT32_MAX = 0x7fffffff
 /** A busy shard is pruned early, so that a failover never has to replay many more records. */
 const PRUNE_AFTER_RECORDS = 20_000
@@ -100,6 +102,7 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
   /** Records that the next pruning will delete. */
   #prunable = 0
   #isPruning = false
+  #sizeBytes = 0
 
   constructor(deps: ShareStatesDeps, port: ShardPort<ShareStateRecord>) {
     this.#deps = deps
@@ -107,7 +110,7 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
   }
 
   get sizeBytes(): number {
-    return this.#stored.size * SHARE_STATE_BYTES
+    return this.#sizeBytes
   }
 
   /** Must be called before `activate`. */
@@ -118,16 +121,17 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
   replay({ type, key, value }: ShareStateRecord): void {
     const text = keyText(key)
     this.#prunable++
+    const stored = this.#stored.get(text)
+    this.#sizeBytes -= bytesOf(stored)
     if (type === 'snapshot') {
       if (value === null) this.#stored.delete(text)
       else this.#stored.set(text, { key, value: ownOf(value), updates: 0 })
-      return
+    } else if (stored !== undefined) {
+      // An update without a state belongs to a pruned snapshot, and a newer snapshot follows.
+      applyUpdate(stored.value, value)
+      stored.updates++
     }
-    // An update without a state belongs to a pruned snapshot, and a newer snapshot follows.
-    const stored = this.#stored.get(text)
-    if (stored === undefined) return
-    applyUpdate(stored.value, value)
-    stored.updates++
+    this.#sizeBytes += bytesOf(this.#stored.get(text))
   }
 
   activate(): void {
@@ -209,7 +213,9 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
   #create(operation: StateOperation, replaced?: Stored): StateDecision {
     const { groupId, topicId, partition, startOffset } = operation
     if (!this.#deps.hasTopic(topicId)) return response(emptyResult(UNKNOWN_TOPIC_OR_PARTITION))
-    const value = this.#newValue(startOffset, replaced)
+    const keys = startOffset >= 0 ? replaced?.value.keys : undefined
+    const keyStates = keys ? [resetKeys(keys.state, startOffset)] : []
+    const value = { ...this.#newValue(startOffset, replaced), keyStates }
     const records = [this.#snapshot({ groupId, topicId, partition }, value)]
     return { records, response: summaryOf(ownOf(value)) }
   }
@@ -332,6 +338,12 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
     }
     this.#port.apply(this.#inPortions([...this.#stored.keys()], recordOf, onEnd))
   }
+}
+
+function bytesOf(stored: Stored | undefined): number {
+  if (stored === undefined) return 0
+  const { stateBatches, keys } = stored.value
+  return SHARE_STATE_BYTES + ENTRY_BYTES * (stateBatches.length + (keys?.keyCount ?? 0))
 }
 
 function ownOf({ keyStates: [keys], ...value }: SnapshotValue): OwnValue {

@@ -65,9 +65,29 @@ export class BatchExcerpts {
     if (batch.length < BATCH_BYTES_MIN) return batch
     const wanted = ranges.reduce((sum, range) => sum + sizeOf(range), 0)
     if (wanted > FRACTION_MAX * recordCountAt(batch, 0)) return batch
+    return this.#build(ranges, batch.length) ?? batch
+  }
+
+  /** Returns about `bytesMax` of the records from `offset` on, if that is more than one record. */
+  from(offset: number, bytesMax: number): { bytes: Buffer; lastOffset: number } | undefined {
+    if (this.#index === undefined) this.#buildIndex()
+    if (!this.#index) return undefined
+    const { starts, deltas } = this.#index
+    const baseOffset = baseOffsetAt(this.#batch, 0)
+    const from = countBelow(this.#index, offset - baseOffset)
+    const to = countWhile(starts.length, (at) => starts[at]! - starts[from]! <= bytesMax) - 1
+    if (to - from < 2) return undefined
+    const lastOffset = baseOffset + (deltas?.[to - 1] ?? to - 1)
+    const bytes = this.#build([{ firstOffset: offset, lastOffset }], Number.POSITIVE_INFINITY)!
+    return { bytes, lastOffset }
+  }
+
+  /** Returns undefined unless the excerpt can be built, and is smaller than `belowBytes`. */
+  #build(ranges: readonly OffsetRange[], belowBytes: number): Buffer | undefined {
+    const batch = this.#batch
     if (this.#index === undefined) this.#buildIndex()
     const index = this.#index
-    if (!index) return batch
+    if (!index) return undefined
     const { records, starts } = index
     const baseOffset = baseOffsetAt(batch, 0)
     const bounds: number[] = []
@@ -80,7 +100,7 @@ export class BatchExcerpts {
       count += to - from
       sizeBytes += starts[to]! - starts[from]!
     }
-    if (sizeBytes >= batch.length) return batch
+    if (sizeBytes >= belowBytes) return undefined
     const excerpt = Buffer.allocUnsafe(sizeBytes)
     let end = batch.copy(excerpt, 0, 0, RECORDS_AT)
     for (let at = 0; at < bounds.length; at += 2) {

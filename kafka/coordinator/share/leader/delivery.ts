@@ -67,7 +67,7 @@ export class Delivery {
   /** True if a deliverable record was left for lack of permits. */
   isLimited = false
   readonly #budget: FetchBudget
-  readonly #parts: { readonly batch: LogBatch; readonly ranges: OffsetRange[] }[] = []
+  readonly #parts: { batch: LogBatch; readonly ranges: OffsetRange[] }[] = []
   #batches: Buffer[] | undefined
 
   constructor(budget: FetchBudget) {
@@ -94,7 +94,11 @@ export class Delivery {
       this.#parts.push({ batch, ranges: [] })
       this.#budget.bytes -= batch.bytes!.length
     }
-    this.#parts.at(-1)!.ranges.push({ firstOffset, lastOffset })
+    const part = this.#parts.at(-1)!
+    // The whole batch may have been read again after the end of a narrowed one (chunk-cache.ts).
+    this.#budget.bytes -= batch.bytes!.length - part.batch.bytes!.length
+    part.batch = batch
+    part.ranges.push({ firstOffset, lastOffset })
     this.#budget.records -= lastOffset - firstOffset + 1
     this.count += lastOffset - firstOffset + 1
     this.#budget.isUnused = false

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { FENCED_STATE_EPOCH } from '../../../../base/wire/errors.ts'
-import { WRITE } from '../operations.ts'
+import { RESET, WRITE } from '../operations.ts'
 import { KEYS_MAX } from './keyed-backlog.ts'
-import { ORDERED, Queue, range } from './testing/queue-fixture.ts'
+import { budgetOfMib, ORDERED, Queue, range } from './testing/queue-fixture.ts'
 
 const KEYED = { isKeyed: true }
 const takeOne = (queue: Queue) => queue.take('a', 1, true)
@@ -56,6 +56,36 @@ describe('coordinator/share/key-turns', () => {
       acquired.map((one) => one.firstOffset),
       [0, 50_002],
     )
+  })
+
+  it('reads no finished records after a failover once it has found the waiting ones', () => {
+    const queue = new Queue(`ss${'-'.repeat(5000)}`, 10, ORDERED)
+    assert.deepEqual(queue.take('slow', 1, true), [0])
+    for (let taken = queue.take(); taken.length > 0; taken = queue.take())
+      queue.ack('accept', taken)
+    queue.failOver()
+    queue.reads = 1000
+    queue.scan()
+    assert.ok(queue.reads > 990, `${1000 - queue.reads} batches were read`)
+    assert.deepEqual(queue.drain(), [0, 1])
+  })
+
+  it("serves a key's backlog after a failover without reading from the old jobs of another", () => {
+    const queue = new Queue(`ss${'-'.repeat(5000)}sbbb`, 10, ORDERED)
+    assert.deepEqual(queue.take('slow', 1, true), [0])
+    for (let taken = queue.take(); taken.length > 0; taken = queue.take()) {
+      const others = taken.filter((offset) => queue.keys[offset] !== 'b')
+      queue.ack('accept', others)
+    }
+    queue.ack('accept', [5003])
+    queue.failOver()
+    const taken = range(1, 3).flatMap(() => {
+      queue.reads = 10
+      queue.partition.scanKeys(queue)
+      queue.reads = 3
+      return queue.take()
+    })
+    assert.deepEqual(taken, [0, 5004])
   })
 
   it('leaves room for other keys when the records of one keep failing', () => {
@@ -114,6 +144,16 @@ describe('coordinator/share/key-turns', () => {
     assert.deepEqual(queue.drain(), range(70_000, 70_002))
   })
 
+  it("keeps a key's rate limit when the offsets are reset", () => {
+    const queue = new Queue('aaab', 1, { ...KEYED, keyRateLimit: 1, keyRateIntervalMs: 1000 })
+    assert.deepEqual(queue.drain(), [0, 3])
+    queue.perform(RESET, { startOffset: 0 })
+    queue.load()
+    assert.deepEqual(queue.drain(), [])
+    queue.pass(1020)
+    assert.deepEqual(queue.drain(), [0, 3])
+  })
+
   it('does not stall after a failover on permits for keys that were far from their turn', () => {
     const keys = range(1, KEYS_MAX + 10).map(String)
     const queue = new Queue(keys, 1000, { ...KEYED, keyRateLimit: 1, keyRateIntervalMs: 1e6 })
@@ -153,7 +193,49 @@ describe('coordinator/share/key-turns', () => {
       queue.scan()
     }
     const scanned = queues.map(({ partition }) => partition.inFlight.endOffset)
-    assert.deepEqual(scanned, [50_000, 50_000, 25_000, 12_500, 6250, 3125, 2000, 2000])
+    assert.deepEqual(scanned, [50_000, 31_733, 15_866, 9520, 6346, 4533, 3400, 2644])
+  })
+
+  for (const [kind, keyCount, settings] of [
+    ['a key each', 3000, KEYED],
+    ['few keys', 3, KEYED],
+    ['no turns', 3, {}],
+  ] as const) {
+    it(`keeps failing records with ${kind} within the memory of the node`, () => {
+      const budget = budgetOfMib(4)
+      const open = (count: number) => {
+        const keys = range(1, count).map((at) => `${at % keyCount}`)
+        const queue = new Queue(keys, 100, { ...settings, retryBackoffMs: 1e6 })
+        queue.scanBudget = budget
+        queue.load()
+        return queue
+      }
+      const queues = range(1, 6).map(() => open(3000))
+      for (const queue of [...queues, ...queues]) {
+        for (let taken = queue.take('a', 50); taken.length > 0; taken = queue.take('a', 50)) {
+          for (const offset of taken) {
+            queue.timeMs++
+            const release = { firstOffset: offset, lastOffset: offset, type: 'release' } as const
+            queue.partition.acknowledge('a', [release])
+          }
+        }
+        assert.ok(queue.partition.isWaitingFull)
+        queue.failOver()
+        queue.scan()
+      }
+      const ranges = queues.reduce((sum, one) => sum + one.partition.inFlight.ranges.length, 0)
+      assert.ok(ranges < 3200 && budget.sizeBytes > 200 * ranges, `${ranges} records are open`)
+      assert.equal(open(3).take().length, 3)
+    })
+  }
+
+  it('runs all stored records after a failover to a node that cannot hold their keys', () => {
+    const queue = new Queue(range(1, 500).map(String), 1000, { ...ORDERED, retryBackoffMs: 10 })
+    queue.ack('release', queue.take())
+    queue.limit({ keys: 20 })
+    queue.pass(10)
+    assert.deepEqual([queue.drain(20), queue.partition.isWaitingFull], [range(0, 19), true])
+    assert.deepEqual(queue.drain(), range(20, 499))
   })
 
   it('ignores a repeated write, and rejects one that arrives after its successor', () => {

@@ -18,6 +18,7 @@ import { type KeyState, NO_POSITION, type StoredKey } from '../key-positions.ts'
 import { entryCountOf, PastStarts, packStarts, type StoredStarts } from '../past-starts.ts'
 import { KeyRate, windowEndOf } from './key-rate.ts'
 import { OffsetList, OffsetLists } from './offset-lists.ts'
+import type { ScanUsage } from './scan-budget.ts'
 import type { KeyLimits } from './settings.ts'
 
 /**
@@ -45,6 +46,8 @@ class Key extends OffsetList {
   position = 0
   /** True while the log has waiting records of the key that its list lacks. */
   isBehind = false
+  /** While the key is behind, its list has all of its waiting records below this offset. */
+  foundTo = 0
   /** True if the coordinator has an entry for the key. */
   isStored = false
   /** True once the key has left the map, in which another object may have its ID. */
@@ -113,9 +116,12 @@ export class KeyTurns {
   /** The finished open records whose end has yet to be written, and the write in flight. */
   #ended: number[] = []
   #writing = { ended: [] as number[], rated: [] as Key[] }
-  #behind: Key[] = []
+  readonly #behind = new Set<Key>()
   #firstWaiting = Number.POSITIVE_INFINITY
   #visits = 0
+  #openMax = OPEN_MAX
+  #openKeysMax = Number.POSITIVE_INFINITY
+  #openKeyCount = 0
 
   constructor(clock: Pick<Clock, 'nowMs'>, limits: KeyLimits, stored: StoredKeys) {
     this.#clock = clock
@@ -127,7 +133,8 @@ export class KeyTurns {
       key.isStored = true
       key.position = one.position
       key.isBehind = one.position !== NO_POSITION
-      if (key.isBehind) this.#behind.push(key)
+      key.foundTo = one.position
+      if (key.isBehind) this.#behind.add(key)
       if (one.used + one.reserved > 0 && limits.keyRateLimit > 0) {
         this.#rateOf(key).restore(one, clock.nowMs(), limits.keyRateIntervalMs)
         // Otherwise each leader would count the reserved permits again.
@@ -166,7 +173,7 @@ export class KeyTurns {
   }
 
   get isAnyBehind(): boolean {
-    return this.#behind.length > 0
+    return this.#behind.size > 0
   }
 
   get hasChangedKeys(): boolean {
@@ -244,6 +251,16 @@ export class KeyTurns {
     this.needsWrite ||= this.#past.outlasts(this.#windowToMs)
   }
 
+  /** Applies the node's limits on the open records, and on the keys that have any. */
+  limitOpen({ open, keys }: Pick<ScanUsage, 'open' | 'keys'>): void {
+    const openMax = Math.min(OPEN_MAX, open)
+    const hasMoreRecords = openMax > Math.max(this.#openMax, this.openCount)
+    const hasMoreKeys = this.#openKeysMax <= this.#openKeyCount && this.#openKeyCount < keys
+    this.#openMax = openMax
+    this.#openKeysMax = keys
+    if (hasMoreRecords || hasMoreKeys) this.#reviewCrowded()
+  }
+
   /** Adds a record that an earlier leader has opened. They precede all waiting records. */
   addOpen(offset: number, keyId: number): void {
     this.#open(this.#keyOf(keyId), offset)
@@ -261,20 +278,44 @@ export class KeyTurns {
     this.#push(key, offset)
   }
 
-  /** Adds a record if it is waiting, and its key is behind. */
-  addMissed(offset: number, keyId: number): void {
+  /** Adds a record if its key lacks it, and lacks none below `scanStart`, where the scan began. */
+  addMissed(offset: number, keyId: number, scanStart: number): void {
     const key = this.#keys.get(keyId)
-    if (key?.isBehind && offset >= key.position) this.#push(key, offset)
+    if (!key?.isBehind || key.foundTo < scanStart || offset < key.foundTo) return
+    key.foundTo = offset + 1
+    this.#push(key, offset)
+  }
+
+  /** Returns the next key, in turns, that is idle because it lacks records from `offset` on. */
+  nextStarved(offset: number): { readonly id: number; readonly foundTo: number } | undefined {
+    for (const key of this.#behind) {
+      if (key.length > 0 || key.foundTo <= offset) continue
+      this.#behind.delete(key)
+      this.#behind.add(key)
+      return key
+    }
+    return undefined
+  }
+
+  /** Called once `addMissed` has seen the records of a key below `offset`. */
+  onFound(keyId: number, offset: number, isAll: boolean): void {
+    const key = this.#keys.get(keyId)
+    if (!key?.isBehind) return
+    key.foundTo = Math.max(key.foundTo, offset)
+    if (isAll) this.#catchUp(key)
   }
 
   /** Called once `addMissed` has seen every record that `addWaiting` has. */
   onCaughtUp(): void {
-    for (const key of this.#behind.splice(0)) {
-      key.isBehind = false
-      if (key.length === 0) this.#change(key)
-      this.#review(key)
-    }
+    for (const key of this.#behind) this.#catchUp(key)
     this.#findFirstWaiting()
+  }
+
+  #catchUp(key: Key): void {
+    this.#behind.delete(key)
+    key.isBehind = false
+    if (key.length === 0) this.#change(key)
+    this.#review(key)
   }
 
   /** Drops the waiting records below an offset, and returns their number. */
@@ -425,9 +466,14 @@ export class KeyTurns {
       const key = this.#byOpenOffset.get(offset)!
       this.#byOpenOffset.delete(offset)
       remove(key.open!, offset)
+      if (key.open!.length === 0) this.#openKeyCount--
       this.#review(key)
     }
-    if (ended.length === 0 || this.#crowded.size === 0) return
+    if (ended.length > 0) this.#reviewCrowded()
+  }
+
+  #reviewCrowded(): void {
+    if (this.#crowded.size === 0) return
     const crowded = [...this.#crowded]
     this.#crowded.clear()
     for (const key of crowded) this.#review(key)
@@ -472,6 +518,7 @@ export class KeyTurns {
   #open(key: Key, offset: number): void {
     if (key.open === undefined) key.open = [offset]
     else key.open.push(offset)
+    if (key.open.length === 1) this.#openKeyCount++
     this.#byOpenOffset.set(offset, key)
   }
 
@@ -482,7 +529,8 @@ export class KeyTurns {
     const due = key.due?.[0]
     if (due !== undefined) return openCount <= limit || due < key.open![limit]!
     if (key.length === 0 || openCount >= limit) return false
-    if (openCount < Math.max(1, OPEN_FACTOR * (OPEN_MAX - this.openCount))) return true
+    if (openCount < OPEN_FACTOR * (this.#openMax - this.openCount)) return true
+    if (openCount === 0 && this.#openKeyCount < this.#openKeysMax) return true
     this.#crowded.add(key)
     return false
   }

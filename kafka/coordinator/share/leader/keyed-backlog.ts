@@ -4,7 +4,8 @@
  *
  * A new leader first reads the keys of the open records, and then scans on from the frontier, so a
  * key without a backlog is served immediately. A second scan catches up with the first, and finds
- * the waiting records of the keys that have a stored position.
+ * the waiting records of the keys that have a stored position. It starts at the lowest position,
+ * which may be far back, so it alternates with a third scan that serves the idle keys ahead of it.
  */
 
 import type { Clock } from '../../../../base/clock.ts'
@@ -16,7 +17,7 @@ import type { BatchSource, LogBatch, OffsetRange } from './delivery.ts'
 import type { InFlight, Range } from './in-flight.ts'
 import type { KeyCounts } from './key-counts.ts'
 import { KeyTurns } from './key-turns.ts'
-import { NOTHING, type ScanUsage } from './scan-budget.ts'
+import { NOTHING, type ScanLimits, type ScanUsage } from './scan-budget.ts'
 import type { DeliverySettings } from './settings.ts'
 
 /** The scan stops at these limits, so that later records wait in the order of the log. */
@@ -41,6 +42,8 @@ export class KeyedBacklog {
   /** The keys of the records below this offset are known, apart from those that are behind. */
   #scannedTo: number
   #caughtUpTo: number
+  /** Set while it is the turn of the third scan, which reads from `start` for one key. */
+  #ahead: { readonly keyId: number; readonly start: number } | undefined
   /** No record from this offset on has opened. */
   #frontier: number
   /** The number of waiting records below `#countedTo`, including those that no scan has found. */
@@ -51,7 +54,7 @@ export class KeyedBacklog {
    * meanwhile, `deleted` is the number of them that have been reported without this count.
    */
   #recount: { deleted: number | undefined } | undefined
-  #limits: ScanUsage = NOTHING
+  #limits: ScanLimits = { ...NOTHING, storedKeys: 0 }
   #dueMs = 0
   /** A record that finishes before its key is known holds up limited keys until it is stored. */
   #unsure: 'no' | 'unwritten' | 'writing' = 'no'
@@ -86,7 +89,8 @@ export class KeyedBacklog {
 
   get usage(): ScanUsage {
     const { waitingCount, keyCount, openCount, pastCount } = this.turns
-    return { records: waitingCount, keys: Math.max(0, keyCount - openCount), starts: pastCount }
+    const open = Math.max(openCount, this.#flight.ranges.length)
+    return { records: waitingCount, keys: keyCount, open, starts: pastCount }
   }
 
   /** True if no record is waiting, and the stored state has no positions. */
@@ -120,13 +124,13 @@ export class KeyedBacklog {
    * Reads the keys of some more records. When that completes the count of an earlier leader, it
    * returns the number of its records that have turned out to be deleted.
    */
-  scan(log: BatchSource, limits: ScanUsage): number | undefined {
+  scan(log: BatchSource, limits: ScanLimits): number | undefined {
     const { turns } = this
     const budget = { records: RECORDS_PER_SCAN }
     this.#limits = limits
+    turns.limitOpen(limits)
     while (this.#scanBatch(log, budget));
-    budget.records = RECORDS_PER_SCAN
-    while (turns.isAnyBehind && this.#knowsOpen && this.#catchUp(log, budget));
+    if (turns.isAnyBehind && this.#knowsOpen) this.#catchUp(log)
     const recount = this.#recount
     if (!recount || turns.isAnyBehind || this.#flight.endOffset < this.#countedTo) return undefined
     const missing = this.#waitingCount - turns.waitingCount
@@ -158,7 +162,14 @@ export class KeyedBacklog {
       return false
     }
     if (range === undefined) return this.#addWaiting(batch)
-    const lastOffset = Math.min(batch.lastOffset, flight.endOffset - 1)
+    const { keys, storedKeys } = this.#limits
+    const room = Math.max(keys - this.turns.openCount, storedKeys - this.turns.keyCount)
+    if (room < 1) {
+      this.isFull = true
+      return false
+    }
+    const endOffset = Math.min(flight.endOffset, this.#scannedTo + Math.floor(room))
+    const lastOffset = Math.min(batch.lastOffset, endOffset - 1)
     this.#addOpen(batch, this.#scannedTo, lastOffset)
     this.#scannedTo = lastOffset + 1
     this.#dueMs = 0
@@ -202,7 +213,7 @@ export class KeyedBacklog {
 
   #hasRoom(offset: number, keyId: number): boolean {
     const { turns } = this
-    const keysMax = Math.min(KEYS_MAX, this.#limits.keys + turns.openCount)
+    const keysMax = Math.min(KEYS_MAX, this.#limits.keys)
     if (turns.keyCount >= keysMax && !turns.has(keyId)) {
       if (turns.keyCount - turns.restingCount >= keysMax) return false
       const allMax = keysMax * (1 + RESTING_SHARE)
@@ -213,21 +224,36 @@ export class KeyedBacklog {
     return this.#waitingCount < Math.min(this.#limits.records, WAITING_MAX)
   }
 
-  #catchUp(log: BatchSource, budget: { records: number }): boolean {
+  /** Advances the second or the third scan. The other one is next, unless nothing could be read. */
+  #catchUp(log: BatchSource): void {
+    const { turns } = this
     const { endOffset } = this.#flight
-    const from = Math.max(this.#caughtUpTo, log.startOffset)
-    if (from >= endOffset) {
-      this.turns.onCaughtUp()
-      return false
+    const ahead = this.#ahead
+    const from = Math.max(ahead?.start ?? this.#caughtUpTo, log.startOffset)
+    const budget = { records: RECORDS_PER_SCAN }
+    let offset = from
+    while (offset < endOffset && !this.#hasFoundAll) {
+      const batch = this.#batchAt(log, offset, budget)
+      if (batch === undefined) break
+      const { offsets, ids } = batch.keys()
+      for (let at = 0; at < offsets.length && offsets[at]! < endOffset; at++) {
+        if (offsets[at]! >= offset) turns.addMissed(offsets[at]!, ids[at]!, ahead?.start ?? 0)
+      }
+      offset = Math.min(batch.lastOffset + 1, endOffset)
     }
-    const batch = this.#batchAt(log, from, budget)
-    if (batch === undefined) return false
-    const { offsets, ids } = batch.keys()
-    this.#caughtUpTo = Math.min(batch.lastOffset + 1, endOffset)
-    for (let at = 0; at < offsets.length && offsets[at]! < endOffset; at++) {
-      if (offsets[at]! >= from) this.turns.addMissed(offsets[at]!, ids[at]!)
-    }
-    return true
+    if (this.#hasFoundAll || (ahead === undefined && offset >= endOffset)) return turns.onCaughtUp()
+    if (offset === from && offset < endOffset) return
+    if (ahead === undefined) this.#caughtUpTo = offset
+    else turns.onFound(ahead.keyId, offset, offset >= endOffset)
+    const key = ahead === undefined ? turns.nextStarved(offset) : undefined
+    this.#ahead = key && { keyId: key.id, start: key.foundTo }
+    if (!log.isPending) log.defer()
+  }
+
+  /** The stored count is never too low, so the rest of the log has nothing once it is reached. */
+  get #hasFoundAll(): boolean {
+    const isCounted = this.#flight.endOffset >= this.#countedTo
+    return isCounted && this.turns.waitingCount >= this.#waitingCount
   }
 
   /** Makes up to `count` records available, in the order of their keys' turns. */

@@ -33,10 +33,11 @@ import {
 import type { ShareKey } from '../records.ts'
 import { ACQUIRED, ARCHIVING } from '../state-batches.ts'
 import type { Acknowledgement } from './acknowledgements.ts'
+import type { ChunkCache } from './chunk-cache.ts'
 import { type DeadLetterTopics, DeadLetterWriter } from './dead-letters.ts'
 import type { Delivery, FetchBudget, OffsetRange } from './delivery.ts'
 import { loadState } from './load-state.ts'
-import { type ChunkCache, LogReader, type ShareReplica } from './log-reader.ts'
+import { LogReader, type ShareReplica } from './log-reader.ts'
 import { Permits } from './permits.ts'
 import type { ShareProbe } from './probe.ts'
 import type { ScanBudget } from './scan-budget.ts'
@@ -164,7 +165,7 @@ export class LedPartition implements Flushable, DataWaiter {
     this.#settings = () => deps.settingsOf(groupId, replica.topic)
     const wake = () => this.#wake()
     this.#reader = new LogReader(replica, wake)
-    this.#keyReader = new LogReader(replica, () => this.#scanSoon(), 'keys')
+    this.#keyReader = new LogReader(replica, () => this.#scanSoon())
     const { clock, deadLetterTopics: topics } = deps
     this.#deadLetters = new DeadLetterWriter({ clock, groupId, replica, topics })
     this.#permits = new Permits({ ...deps, key, settings: this.#settings, wake })
@@ -239,8 +240,9 @@ export class LedPartition implements Flushable, DataWaiter {
 
   /** Returns undefined if no records can be delivered at present. */
   acquire(budget: FetchBudget): Delivery | undefined {
-    const cache = this.#loaded?.state.isKeyed ? this.#deps.chunkCache : undefined
-    this.#reader.begin(this.#settings().isolation, cache)
+    const { isolation } = this.#settings()
+    if (this.#loaded?.state.isKeyed) this.#reader.begin(isolation, 'turns', this.#deps.chunkCache)
+    else this.#reader.begin(isolation)
     this.load()
     const phase = this.#phase
     // Without the lease, another leader may exist, and records may have been accepted there.
@@ -260,9 +262,10 @@ export class LedPartition implements Flushable, DataWaiter {
   }
 
   #scanKeys({ state }: Loaded): void {
-    const { probe, clock } = this.#deps
+    const { probe, clock, chunkCache } = this.#deps
     const { deleted } = probe
-    this.#keyReader.begin(this.#settings().isolation)
+    const use = state.isScanFull ? 'limited-keys' : 'keys'
+    this.#keyReader.begin(this.#settings().isolation, use, chunkCache)
     state.scanKeys(this.#keyReader)
     if (probe.deleted > deleted) {
       this.#warn('Records were deleted before their share group finished them', {

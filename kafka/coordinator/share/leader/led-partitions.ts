@@ -9,10 +9,11 @@ import {
 import type { DataPort } from '../../../broker.ts'
 import { Timers } from '../../timers.ts'
 import { keyText, type ShareKey } from '../records.ts'
+import { ChunkCache } from './chunk-cache.ts'
 import { LedPartition, type LedPartitionDeps } from './led-partition.ts'
-import { ChunkCache, type ShareReplica } from './log-reader.ts'
+import type { ShareReplica } from './log-reader.ts'
 import { ShareProbe } from './probe.ts'
-import { ScanBudget } from './scan-budget.ts'
+import { roomOf, ScanBudget } from './scan-budget.ts'
 
 export interface LedPartitionsDeps
   extends Omit<
@@ -20,6 +21,8 @@ export interface LedPartitionsDeps
     'timers' | 'probe' | 'chunkCache' | 'scanBudget' | 'nextWriteId' | 'onClosed'
   > {
   readonly data: DataPort
+  /** `client.state.max.bytes` */
+  budgetBytes(): number
   replica(topic: string, index: number): ShareReplica | undefined
 }
 
@@ -40,8 +43,8 @@ export class LedPartitions {
       ...deps,
       timers: this.timers,
       probe: this.probe,
-      chunkCache: new ChunkCache(),
-      scanBudget: new ScanBudget(),
+      chunkCache: new ChunkCache(deps.budgetBytes),
+      scanBudget: new ScanBudget(() => roomOf(deps.budgetBytes())),
       // The time keeps the IDs of this process apart from those of an earlier one.
       nextWriteId: () => {
         this.#writeId = Math.max(this.#writeId + 1, Math.floor(deps.clock.nowMs()) * 1000)
@@ -52,7 +55,8 @@ export class LedPartitions {
   }
 
   get sizeBytes(): number {
-    return this.#partitions.size * LED_PARTITION_BYTES
+    const { scanBudget } = this.#deps
+    return this.#partitions.size * LED_PARTITION_BYTES + scanBudget.sizeBytes
   }
 
   all(): Iterable<LedPartition> {

@@ -25,6 +25,7 @@ import { EMPTY_BYTES } from '../../../../base/wire/reader.ts'
 import { type PartitionLog, ReadPlan } from '../../../../storage/log/partition-log.ts'
 import type { Isolation, PartitionPort } from '../../../broker.ts'
 import { BatchExcerpts, DECOMPRESSED_BYTES_MAX } from './batch-excerpts.ts'
+import type { CachedChunk, ChunkCache } from './chunk-cache.ts'
 import type { BatchKeys, BatchSource, LogBatch, OffsetRange } from './delivery.ts'
 
 /** The replica from which a share-partition is served. */
@@ -38,19 +39,23 @@ export interface ShareReplica extends PartitionPort {
 }
 
 const READ_BYTES = 128 * 1024
-/** Keys that take turns are read from many places, of which little more than a batch is used. */
-const SCATTERED_READ_BYTES = 16 * 1024
 /** Limits the time for which one request blocks the event loop while it reads or skips batches. */
 const BYTES_PER_FETCH_MAX = 4 * 1024 * 1024
-/**
- * Keys are read by two scans. A read from disk takes at least one turn of the event loop, so with
- * small reads a busy node would need seconds to reach the end of a large backlog.
- */
 const USES = {
   delivery: { readBytes: READ_BYTES, chunksMax: 1 },
-  keys: { readBytes: 1024 * 1024, chunksMax: 2 },
+  /** Keys that take turns are read from many places, of which little more than a batch is used. */
+  turns: { readBytes: 16 * 1024, chunksMax: Number.POSITIVE_INFINITY },
+  /**
+   * Keys are read by three scans. A read from disk takes at least one turn of the event loop, so
+   * with small reads a busy node would need seconds to reach the end of a large backlog.
+   */
+  keys: { readBytes: 1024 * 1024, chunksMax: 3 },
+  /** A scan that is at a limit advances only as fast as records finish. */
+  'limited-keys': { readBytes: 16 * 1024, chunksMax: 3 },
 }
-const CACHE_BYTES = 32 * 1024 * 1024
+export type LogUse = keyof typeof USES
+/** Small batches take several times their size, so a read is at most this part of the cache. */
+const READ_SHARE = 1 / 32
 /** Approximates the memory of a decoded record's objects. */
 const RECORD_OVERHEAD_BYTES = 100
 const BATCH_OVERHEAD_BYTES = 300
@@ -60,6 +65,8 @@ const BATCH_OVERHEAD_BYTES = 300
  * batch may exceed the limits, so that every batch can be read.
  */
 class Decodings {
+  /** If set, it accounts for what is kept, and limits that. */
+  onKept: ((batch: StoredBatch, bytes: number) => void) | undefined
   #spentBytes = 0
   #keptBytes = 0
   readonly #kept = new Map<LogBatch, number>()
@@ -75,12 +82,14 @@ class Decodings {
 
   add(batch: StoredBatch, bytes: number): void {
     if (bytes === 0) return
+    this.#spentBytes += bytes
+    this.onKept?.(batch, bytes)
+    if (this.onKept !== undefined) return
     if (this.#keptBytes + bytes > DECOMPRESSED_BYTES_MAX) {
       for (const other of this.#kept.keys()) if (other !== batch) this.drop(other)
     }
     this.#kept.set(batch, (this.#kept.get(batch) ?? 0) + bytes)
     this.#keptBytes += bytes
-    this.#spentBytes += bytes
   }
 
   drop(batch: LogBatch): void {
@@ -109,13 +118,17 @@ class StoredBatch implements LogBatch {
   #keys: BatchKeys | undefined
   #excerpts: BatchExcerpts | undefined
 
-  constructor(bytes: Buffer, decodings: Decodings) {
+  constructor(
+    bytes: Buffer,
+    decodings: Decodings,
+    part?: Pick<LogBatch, 'lastOffset' | 'hasHoles'>,
+  ) {
     this.#decodings = decodings
     this.bytes = bytes
     this.firstOffset = baseOffsetAt(bytes, 0)
-    this.lastOffset = lastOffsetAt(bytes, 0)
+    this.lastOffset = part?.lastOffset ?? lastOffsetAt(bytes, 0)
     this.maxTimestampMs = maxTimestampAt(bytes, 0)
-    this.hasHoles = recordCountAt(bytes, 0) <= this.lastOffset - this.firstOffset
+    this.hasHoles = part?.hasHoles ?? recordCountAt(bytes, 0) <= this.lastOffset - this.firstOffset
   }
 
   records(): readonly LogRecord[] | undefined {
@@ -143,7 +156,8 @@ class StoredBatch implements LogBatch {
         offsets.push(this.firstOffset + offsetDelta)
         ids.push(keyIdOf(keyLength < 0 ? null : records, keyStart, keyStart + keyLength))
       }
-      decodedBytes = Math.max(0, records.length - this.bytes.length) + 16 * ids.length
+      const keyBytes = BATCH_OVERHEAD_BYTES + 16 * ids.length
+      decodedBytes = Math.max(0, records.length - this.bytes.length) + keyBytes
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error
     }
@@ -166,6 +180,17 @@ class StoredBatch implements LogBatch {
     const excerpt = this.#excerpts.of(ranges)
     this.#decodings.add(this, this.#excerpts.decodedBytes - decodedBytes)
     return excerpt
+  }
+
+  /**
+   * Returns a batch with the same first offset, which is valid only from `offset` on and ends
+   * after about `bytesMax`. A batch that has only been delivered whole is not worth that.
+   */
+  narrow(offset: number, bytesMax: number): StoredBatch | undefined {
+    if (this.#keys === undefined && !this.#excerpts?.decodedBytes) return undefined
+    const part = (this.#excerpts ?? new BatchExcerpts(this.bytes)).from(offset, bytesMax)
+    const { hasHoles } = this
+    return part && new StoredBatch(part.bytes, this.#decodings, { ...part, hasHoles })
   }
 
   dropDecoded(): void {
@@ -290,34 +315,10 @@ function classify(
 }
 
 /** The contiguous batches of one read. */
-interface Chunk extends OffsetRange {
+interface Chunk extends OffsetRange, CachedChunk {
   readonly batches: readonly LogBatch[]
-  readonly sizeBytes: number
-  /** True if the chunk has been read since the cache last considered evicting it. */
-  isUsed: boolean
-  evict(): void
-}
-
-/** Limits the chunks that the share-partitions of a node keep for scattered reads. */
-export class ChunkCache {
-  /** The oldest chunk is first. One that is in use gets a second chance at the end. */
-  readonly #chunks = new Set<Chunk>()
-  #sizeBytes = 0
-
-  add(chunk: Chunk): void {
-    this.#sizeBytes += chunk.sizeBytes
-    for (const oldest of this.#chunks) {
-      if (this.#sizeBytes <= CACHE_BYTES) break
-      if (!oldest.isUsed) oldest.evict()
-      else if (this.#chunks.delete(oldest)) this.#chunks.add(oldest)
-      oldest.isUsed = false
-    }
-    this.#chunks.add(chunk)
-  }
-
-  delete(chunk: Chunk): void {
-    if (this.#chunks.delete(chunk)) this.#sizeBytes -= chunk.sizeBytes
-  }
+  /** The offset that was last asked for. */
+  usedOffset: number
 }
 
 /** Serves the state machine from the last chunks read, which all members of the group share. */
@@ -330,20 +331,19 @@ export class LogReader implements BatchSource {
   readonly #onReadable: () => void
   readonly #decodings = new Decodings()
   #isolation: Isolation = 'uncommitted'
-  readonly #use: (typeof USES)[keyof typeof USES]
+  #use = USES.delivery
   /** In offset order. They do not overlap. */
   readonly #chunks: Chunk[] = []
   /** The last offset of each chunk, so that a search touches little memory. */
   readonly #lastOffsets: number[] = []
-  /** If set, it limits the chunks in place of `#use`. */
+  /** If set, it limits the chunks in addition to `#use`. */
   #cache: ChunkCache | undefined
   #readBytes = 0
   #isReading = false
   #isClosed = false
   #lateError = NONE
 
-  constructor(replica: ShareReplica, onReadable: () => void, use: keyof typeof USES = 'delivery') {
-    this.#use = USES[use]
+  constructor(replica: ShareReplica, onReadable: () => void) {
     this.#replica = replica
     this.#onReadable = onReadable
   }
@@ -352,15 +352,23 @@ export class LogReader implements BatchSource {
     return this.#replica.earliestOffset
   }
 
-  /** Must be called before each acquisition, with a cache if its reads are scattered. */
-  begin(isolation: Isolation, cache?: ChunkCache): void {
+  /** Must be called before each acquisition, with a cache unless the use is `delivery`. */
+  begin(isolation: Isolation, use: LogUse = 'delivery', cache?: ChunkCache): void {
     if (isolation !== this.#isolation || cache !== this.#cache) this.forget()
     this.#isolation = isolation
+    this.#use = USES[use]
     this.#cache = cache
+    this.#decodings.onKept = cache && this.#onDecoded
+    cache?.trim()
     this.#readBytes = 0
     this.#decodings.begin()
     this.isPending = false
     this.errorCode = NONE
+  }
+
+  readonly #onDecoded = ({ lastOffset }: LogBatch, bytes: number): void => {
+    const chunk = this.#chunkAt(lastOffset)
+    if (chunk !== undefined) this.#cache!.grow(chunk, bytes)
   }
 
   /** Frees the chunks that end below an offset, or all of them. */
@@ -412,17 +420,24 @@ export class LogReader implements BatchSource {
     return countWhile(this.#chunks.length, (at) => this.#lastOffsets[at]! < offset)
   }
 
-  #find(offset: number): LogBatch | undefined {
+  #chunkAt(offset: number): Chunk | undefined {
     const chunk = this.#chunks[this.#indexOf(offset)]
-    if (chunk === undefined || offset < chunk.firstOffset) return undefined
-    chunk.isUsed = true
+    return chunk !== undefined && offset >= chunk.firstOffset ? chunk : undefined
+  }
+
+  #find(offset: number): LogBatch | undefined {
+    const chunk = this.#chunkAt(offset)
+    if (chunk === undefined) return undefined
+    chunk.usedOffset = offset
+    if (this.#cache !== undefined) chunk.usedAt = ++this.#cache.uses
     const { batches } = chunk
     return batches[countWhile(batches.length - 1, (at) => batches[at]!.lastOffset < offset)]
   }
 
   #read(offset: number): void {
     const isolation = this.#isolation
-    const wantedBytes = this.#cache === undefined ? this.#use.readBytes : SCATTERED_READ_BYTES
+    const bytesMax = Math.ceil(READ_SHARE * (this.#cache?.bytesMax ?? Number.POSITIVE_INFINITY))
+    const wantedBytes = Math.min(this.#use.readBytes, bytesMax)
     const result = readBatches(this.#replica, offset, isolation, this.#decodings, wantedBytes)
     this.#readBytes += wantedBytes
     if (!(result instanceof Promise)) {
@@ -443,36 +458,59 @@ export class LogReader implements BatchSource {
     if (typeof batches === 'number') return batches
     if (batches.length === 0) return NONE
     const chunks = this.#chunks
-    const chunk: Chunk = {
-      firstOffset: batches[0]!.firstOffset,
-      lastOffset: batches.at(-1)!.lastOffset,
-      batches,
-      sizeBytes: batches.reduce(
-        (sum, one) => sum + BATCH_OVERHEAD_BYTES + (one.bytes?.length ?? 0),
-        0,
-      ),
-      isUsed: false,
-      evict: () => {
-        const index = this.#indexOf(chunk.firstOffset)
-        chunks.splice(index, 1)
-        this.#lastOffsets.splice(index, 1)
-        for (const batch of batches) this.#decodings.drop(batch)
-        this.#cache?.delete(chunk)
-      },
-    }
-    const isFull = () => this.#cache === undefined && chunks.length >= this.#use.chunksMax
+    const chunk = this.#chunkOf(batches, batches[0]!.firstOffset, false)
     const overlapping = () => {
       const next = chunks[this.#indexOf(chunk.firstOffset)]
       return next !== undefined && next.firstOffset <= chunk.lastOffset ? next : undefined
     }
     for (let other = overlapping(); other !== undefined; other = overlapping()) other.evict()
     // The read has most likely continued the chunk before it.
-    while (isFull()) chunks[Math.max(0, this.#indexOf(chunk.firstOffset) - 1)]!.evict()
-    const index = this.#indexOf(chunk.firstOffset)
-    chunks.splice(index, 0, chunk)
-    this.#lastOffsets.splice(index, 0, chunk.lastOffset)
+    while (chunks.length >= this.#use.chunksMax) {
+      chunks[Math.max(0, this.#indexOf(chunk.firstOffset) - 1)]!.evict()
+    }
+    this.#insert(chunk)
     this.#cache?.add(chunk)
-    this.#readBytes += Math.max(0, chunk.sizeBytes - this.#use.readBytes)
+    this.#readBytes += Math.max(0, chunk.sizeBytes - Math.max(READ_BYTES, this.#use.readBytes))
     return NONE
+  }
+
+  #insert(chunk: Chunk): Chunk {
+    const index = this.#indexOf(chunk.firstOffset)
+    this.#chunks.splice(index, 0, chunk)
+    this.#lastOffsets.splice(index, 0, chunk.lastOffset)
+    return chunk
+  }
+
+  #chunkOf(batches: readonly LogBatch[], firstOffset: number, isNarrowed: boolean): Chunk {
+    const chunk: Chunk = {
+      firstOffset,
+      lastOffset: batches.at(-1)!.lastOffset,
+      batches,
+      sizeBytes: batches.reduce(
+        (sum, one) => sum + BATCH_OVERHEAD_BYTES + (one.bytes?.length ?? 0),
+        0,
+      ),
+      isNarrowed,
+      usedOffset: firstOffset,
+      usedAt: this.#cache?.uses ?? 0,
+      evict: () => {
+        const index = this.#indexOf(firstOffset)
+        this.#chunks.splice(index, 1)
+        this.#lastOffsets.splice(index, 1)
+        for (const batch of batches) this.#decodings.drop(batch)
+        this.#cache?.delete(chunk)
+      },
+      narrow: (sizeBytes) => {
+        const { usedOffset, usedAt } = chunk
+        const [batch, other] = batches
+        const isOne = batch instanceof StoredBatch && other === undefined
+        const part = isOne ? batch.narrow(usedOffset, sizeBytes) : undefined
+        chunk.evict()
+        return (
+          part && this.#insert(Object.assign(this.#chunkOf([part], usedOffset, true), { usedAt }))
+        )
+      },
+    }
+    return chunk
   }
 }

@@ -1,49 +1,84 @@
 /**
- * Limits the waiting records and keys that the share-partitions of a node keep in memory. Each may
- * use half of what the others leave, so busy ones converge on equal parts, and some is always free.
+ * Limits the unfinished records and keys that the share-partitions of a node keep in memory. Each
+ * may use half of what the others leave, and a smaller part for every other one that is near its
+ * own limit. Busy ones therefore converge on equal parts, and some room is always free.
  */
 
 export interface ScanUsage {
+  /** The records that wait for their first turn. */
   readonly records: number
-  /** The keys beyond one for each record in flight, which has a limit of its own. */
+  /** A key can have one open record beyond the limit on those. */
   readonly keys: number
+  /** The records that have started and are not finished. */
+  readonly open: number
   /** The entries of past-starts.ts. */
   readonly starts: number
 }
 
-const OF_NODE: ScanUsage = { records: 6_000_000, keys: 150_000, starts: 4_000_000 }
-const GUARANTEED: ScanUsage = { records: 50_000, keys: 2000, starts: 50_000 }
-export const NOTHING: ScanUsage = { records: 0, keys: 0, starts: 0 }
+export interface ScanLimits extends ScanUsage {
+  /** The higher limit for the keys of records that an earlier leader has opened. */
+  readonly storedKeys: number
+}
+
+type Counts = Record<keyof ScanUsage, number>
+
+const NAMES = ['records', 'keys', 'open', 'starts'] as const
+const BYTES: ScanUsage = { records: 12, keys: 300, open: 220, starts: 8 }
+/** The room for each MiB of `client.state.max.bytes`. */
+const PER_MIB: ScanUsage = { records: 16_000, keys: 400, open: 400, starts: 11_000 }
+/** Lets a share-partition make progress, whatever the others use. */
+const GUARANTEED: ScanUsage = { records: 2000, keys: 64, open: 64, starts: 1000 }
+const MIB = 1024 * 1024
+export const NOTHING: ScanUsage = { records: 0, keys: 0, open: 0, starts: 0 }
+
+/** Returns the room of a node with this budget for the state of clients. */
+export function roomOf(budgetBytes: number): ScanUsage {
+  const room: Counts = { ...NOTHING }
+  for (const name of NAMES) room[name] = (PER_MIB[name] * budgetBytes) / MIB
+  return room
+}
 
 export class ScanBudget {
-  readonly #usages = new Map<object, ScanUsage>()
-  readonly #total = { ...NOTHING }
-  readonly #ofNode: ScanUsage
+  /** In `heavy`, 1 means that the user has taken more than half of its limit. */
+  readonly #users = new Map<object, { readonly usage: ScanUsage; readonly heavy: ScanUsage }>()
+  readonly #total: Counts = { ...NOTHING }
+  readonly #heavy: Counts = { ...NOTHING }
+  readonly #room: () => ScanUsage
   readonly #guaranteed: ScanUsage
 
-  constructor(ofNode = OF_NODE, guaranteed = GUARANTEED) {
-    this.#ofNode = ofNode
+  constructor(room: () => ScanUsage, guaranteed = GUARANTEED) {
+    this.#room = room
     this.#guaranteed = guaranteed
   }
 
+  get sizeBytes(): number {
+    return NAMES.reduce((sum, name) => sum + this.#total[name] * BYTES[name], 0)
+  }
+
   /** Records what a share-partition uses now, and returns the most that it may use. */
-  update(user: object, usage: ScanUsage): ScanUsage {
+  update(user: object, usage: ScanUsage): ScanLimits {
     this.release(user)
-    const limitOf = (name: keyof ScanUsage) =>
-      Math.max(this.#guaranteed[name], (this.#ofNode[name] - this.#total[name]) / 2)
-    const limits = { records: limitOf('records'), keys: limitOf('keys'), starts: limitOf('starts') }
-    this.#usages.set(user, usage)
-    this.#total.records += usage.records
-    this.#total.keys += usage.keys
-    this.#total.starts += usage.starts
+    const room = this.#room()
+    const limits = { ...NOTHING, storedKeys: room.keys - this.#total.keys }
+    const heavy: Counts = { ...NOTHING }
+    for (const name of NAMES) {
+      const part = (room[name] - this.#total[name]) / (2 + this.#heavy[name])
+      limits[name] = Math.max(this.#guaranteed[name], Math.floor(part))
+      heavy[name] = Number(usage[name] > limits[name] / 2)
+      this.#total[name] += usage[name]
+      this.#heavy[name] += heavy[name]
+    }
+    this.#users.set(user, { usage, heavy })
     return limits
   }
 
   release(user: object): void {
-    const { records, keys, starts } = this.#usages.get(user) ?? NOTHING
-    this.#usages.delete(user)
-    this.#total.records -= records
-    this.#total.keys -= keys
-    this.#total.starts -= starts
+    const known = this.#users.get(user)
+    if (known === undefined) return
+    this.#users.delete(user)
+    for (const name of NAMES) {
+      this.#total[name] -= known.usage[name]
+      this.#heavy[name] -= known.heavy[name]
+    }
   }
 }

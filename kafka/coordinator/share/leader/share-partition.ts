@@ -44,7 +44,7 @@ import { InFlight, type Range } from './in-flight.ts'
 import type { KeyCounts } from './key-counts.ts'
 import { DUE_NOW, KeyedBacklog } from './keyed-backlog.ts'
 import type { ShareProbe } from './probe.ts'
-import type { ScanBudget } from './scan-budget.ts'
+import { NOTHING, type ScanBudget } from './scan-budget.ts'
 import { backoffMs, type DeliverySettings } from './settings.ts'
 
 export interface SharePartitionDeps {
@@ -88,6 +88,8 @@ export class SharePartition {
   #settings: DeliverySettings
   #deadlineMs = Number.POSITIVE_INFINITY
   #hasChanges = false
+  /** The node's limit on the ranges of the records that wait for a retry, without `#keyed`. */
+  #rangesMax = RETRYING_MAX
 
   constructor(deps: SharePartitionDeps, { startOffset, batches, keyStates: [keys] }: StoredState) {
     this.#deps = deps
@@ -140,12 +142,22 @@ export class SharePartition {
   /** True if waiting records keep later ones from being delivered, or from taking turns. */
   get isWaitingFull(): boolean {
     const keyed = this.#keyed
-    return keyed ? keyed.isFull || keyed.turns.isCrowded : this.#flight.retrying >= RETRYING_MAX
+    return keyed ? keyed.isFull || keyed.turns.isCrowded : this.#isRetryingFull
+  }
+
+  get #isRetryingFull(): boolean {
+    const { retrying, ranges } = this.#flight
+    return retrying >= RETRYING_MAX || Math.min(retrying, ranges.length) >= this.#rangesMax
+  }
+
+  /** True if the scan for keys has stopped at a limit. */
+  get isScanFull(): boolean {
+    return this.#keyed?.isFull === true
   }
 
   /** True if only records beyond a limit on keys or on waiting records could be delivered. */
   get isStalled(): boolean {
-    return this.#keyed?.isFull === true && this.readyCount === 0
+    return this.isScanFull && this.readyCount === 0
   }
 
   /** The number of records that wait for a turn of their key, or for a retry before it. */
@@ -221,7 +233,11 @@ export class SharePartition {
     if (this.#flight.startOffset < log.startOffset) this.#archiveDeleted(log.startOffset)
     const keyed = this.#keyed
     const { scanBudget } = this.#deps
-    if (keyed === undefined) return void scanBudget.release(this)
+    if (keyed === undefined) {
+      const usage = { ...NOTHING, open: this.#flight.ranges.length }
+      this.#rangesMax = scanBudget.update(this, usage).open
+      return
+    }
     const deleted = keyed.scan(log, scanBudget.update(this, keyed.usage))
     scanBudget.update(this, keyed.usage)
     if (deleted !== undefined) this.#onDeleted(deleted)
@@ -381,7 +397,7 @@ export class SharePartition {
     const { inFlightMax } = this.#settings
     const room = Math.min(inFlightMax - flight.active, RETRYING_MAX - flight.retrying)
     const isNew = firstOffset >= flight.endOffset
-    if (isNew && room <= 0) return false
+    if (isNew && (room <= 0 || this.#isRetryingFull)) return false
     const batch = log.batchAt(firstOffset)
     if (batch === undefined) return false
     let { lastOffset } = batch

@@ -9,7 +9,7 @@ import { ShareStates } from '../../share-states.ts'
 import type { Acknowledgement } from '../acknowledgements.ts'
 import type { BatchSource, LogBatch } from '../delivery.ts'
 import { ShareProbe } from '../probe.ts'
-import { ScanBudget, type ScanUsage } from '../scan-budget.ts'
+import { roomOf, ScanBudget, type ScanUsage } from '../scan-budget.ts'
 import type { DeliverySettings } from '../settings.ts'
 import { SharePartition } from '../share-partition.ts'
 
@@ -39,6 +39,8 @@ const DEFAULTS: DeliverySettings = {
   copiesDeadLetters: false,
 }
 
+export const budgetOfMib = (mib: number): ScanBudget => new ScanBudget(() => roomOf(mib * 2 ** 20))
+
 export const ORDERED = { isKeyed: true, keyConcurrency: 1 }
 
 export class Queue implements BatchSource {
@@ -54,7 +56,7 @@ export class Queue implements BatchSource {
   /** The offsets that compaction has removed. */
   readonly removed = new Set<number>()
   readonly probe = new ShareProbe()
-  scanBudget = new ScanBudget()
+  scanBudget = budgetOfMib(363)
   partition: SharePartition
   settings: DeliverySettings
   readonly #batchSize: number
@@ -92,7 +94,9 @@ export class Queue implements BatchSource {
 
   /** Replaces the leader, whose unwritten changes are lost. */
   load(): SharePartition {
-    const previousLeaderEpoch = this.#leaderEpoch++
+    this.scanBudget.release(this.partition)
+    const previousLeaderEpoch = this.stored.leaderEpoch
+    this.#leaderEpoch++
     const state = this.perform(operations.READ, {
       previousLeaderEpoch,
       endOffset: this.keys.length,
@@ -116,9 +120,9 @@ export class Queue implements BatchSource {
   }
 
   /** Lowers the limits of the node, and replaces the leader. */
-  limit(limits: Omit<ScanUsage, 'records'>): void {
-    const all = { ...limits, records: Number.POSITIVE_INFINITY }
-    this.scanBudget = new ScanBudget(all, all)
+  limit(limits: Partial<ScanUsage>): void {
+    const all = { ...roomOf(Number.POSITIVE_INFINITY), ...limits }
+    this.scanBudget = new ScanBudget(() => all, all)
     this.load()
   }
 
