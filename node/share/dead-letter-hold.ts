@@ -9,10 +9,17 @@
 import type { Clock } from '../../base/clock.ts'
 import { commandOf } from '../../base/shell-command.ts'
 import { nextTurn } from '../../base/slices.ts'
+import type { LogRecord } from '../../base/wire/batch/records.ts'
 import { NONE } from '../../base/wire/errors.ts'
 import { replayGroupOf } from '../../base/wire/queue/replay-groups.ts'
 import type { ReplayProgress } from '../../base/wire/queue/replay-progress.ts'
+import type { LogBatch } from '../../kafka/coordinator/share/leader/delivery.ts'
 import { readBatches } from '../../kafka/coordinator/share/leader/log-reader.ts'
+import {
+  HeldBytes,
+  type HeldCensus,
+  type JobFilter,
+} from '../../kafka/coordinator/share/queue/held-bytes.ts'
 import { type Origin, originOf } from '../../libraries/client/dead-letters.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { HeldSegment, RetentionHold } from '../../storage/log/retention.ts'
@@ -26,6 +33,41 @@ export interface DeadLetterHoldDeps {
   bytesMaxOf(topic: string): number
 }
 
+/** Tells which letters of a partition are neither replayed nor discarded, as of its first look. */
+export class LetterFilter implements JobFilter {
+  readonly #deps: DeadLetterHoldDeps
+  readonly #replica: Partition
+  readonly #known = new Map<string, ReplayProgress | undefined>()
+
+  constructor(deps: DeadLetterHoldDeps, replica: Partition) {
+    this.#deps = deps
+    this.#replica = replica
+  }
+
+  /** Returns the origin of a letter that is not settled. */
+  async check(record: LogRecord): Promise<Origin | 'settled' | 'unknown'> {
+    const origin = originOf(record)
+    if (origin === undefined || !this.#deps.isQueue(origin.topic)) return 'settled'
+    const groupId = replayGroupOf(origin)
+    if (!this.#known.has(groupId)) {
+      const { topic, index: partition } = this.#replica
+      const progress = await this.#deps.replays.replayProgress({ groupId, topic, partition })
+      this.#known.set(groupId, progress?.within(this.#replica.logEndOffset))
+    }
+    const progress = this.#known.get(groupId)
+    if (progress === undefined) return 'unknown'
+    return progress.has(record.offset, record.key) ? 'settled' : origin
+  }
+
+  async unfinishedIn(batch: LogBatch): Promise<number[]> {
+    const records = batch.records()
+    if (records === undefined) return Array.from(batch.keys().offsets)
+    const offsets: number[] = []
+    for (const one of records) if ((await this.check(one)) !== 'settled') offsets.push(one.offset)
+    return offsets
+  }
+}
+
 /** The hold of one partition of a dead-letter topic, during one leader epoch. */
 export class DeadLetterHold implements RetentionHold {
   readonly replica: Partition
@@ -36,6 +78,7 @@ export class DeadLetterHold implements RetentionHold {
   #held: readonly HeldSegment[] = []
   /** Set if the letter at `offset` is known to be neither replayed nor discarded. */
   #pending: Origin | undefined
+  readonly #counts: HeldBytes
   #isAdvancing = false
   #isClosed = false
 
@@ -43,6 +86,12 @@ export class DeadLetterHold implements RetentionHold {
     this.#deps = deps
     this.replica = replica
     this.#leaderEpoch = replica.leaderEpoch
+    this.#counts = new HeldBytes({
+      clock: deps.clock,
+      replica,
+      bytesMax: () => deps.bytesMaxOf(replica.topic),
+      filter: async () => new LetterFilter(deps, replica),
+    })
   }
 
   get isOpen(): boolean {
@@ -50,21 +99,28 @@ export class DeadLetterHold implements RetentionHold {
     return !this.#isClosed && leaderEpoch === this.#leaderEpoch && reads.checkReader(-1) === NONE
   }
 
-  /** The kept bytes as a fraction of the limit. Above 1, new dead letters are rejected. */
+  /** The unsettled bytes as a fraction of the limit. Above 1, new dead letters are rejected. */
   get holdRatio(): number {
-    const kept = this.#pending ? this.#held.filter((one) => one.nextOffset > this.offset) : []
-    const bytes = kept.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+    const bytes = this.#pending ? this.#counts.from(this.offset) : 0
     return bytes / Math.max(1, this.#deps.bytesMaxOf(this.replica.topic))
+  }
+
+  get census(): HeldCensus {
+    const { endOffset } = this.#counts
+    return { endOffset, unfinishedBytes: this.#counts.from(this.offset), groupIds: [] }
   }
 
   onHeld(segments: readonly HeldSegment[]): void {
     this.#held = segments
     if (this.#isAdvancing) return
     this.#isAdvancing = true
-    void this.#advance().finally(() => {
-      this.#isAdvancing = false
-      if (this.isOpen) this.replica.writes.whyFull = this.#whyFull()
-    })
+    const measure = () => this.#counts.measure(segments, this.offset)
+    void this.#advance()
+      .then(measure)
+      .finally(() => {
+        this.#isAdvancing = false
+        if (this.isOpen) this.replica.writes.whyFull = this.#whyFull()
+      })
   }
 
   close(): void {
@@ -74,7 +130,7 @@ export class DeadLetterHold implements RetentionHold {
 
   async #advance(): Promise<void> {
     const { replica } = this
-    const known = new Map<string, ReplayProgress | undefined>()
+    const filter = new LetterFilter(this.#deps, replica)
     while (this.isOpen && this.offset < (this.#held.at(-1)?.nextOffset ?? 0)) {
       if (this.offset < replica.earliestOffset) this.#moveTo(replica.earliestOffset)
       const batches = await readBatches(replica, this.offset, 'committed')
@@ -83,13 +139,9 @@ export class DeadLetterHold implements RetentionHold {
         const records = batch.bytes === undefined ? [] : batch.records()
         if (records === undefined) return
         for (const record of records) {
-          const origin = record.offset < this.offset ? undefined : originOf(record)
-          if (origin === undefined || !this.#deps.isQueue(origin.topic)) continue
-          const groupId = replayGroupOf(origin)
-          if (!known.has(groupId)) known.set(groupId, await this.#progressOf(groupId))
-          const progress = known.get(groupId)
-          if (progress === undefined) return
-          if (!progress.has(record.offset, record.key)) return this.#moveTo(record.offset, origin)
+          const state = record.offset < this.offset ? 'settled' : await filter.check(record)
+          if (state === 'unknown') return
+          if (state !== 'settled') return this.#moveTo(record.offset, state)
         }
         this.#moveTo(batch.lastOffset + 1)
       }
@@ -100,12 +152,6 @@ export class DeadLetterHold implements RetentionHold {
   #moveTo(offset: number, pending?: Origin): void {
     this.offset = offset
     this.#pending = pending
-  }
-
-  async #progressOf(groupId: string): Promise<ReplayProgress | undefined> {
-    const { topic, index: partition } = this.replica
-    const progress = await this.#deps.replays.replayProgress({ groupId, topic, partition })
-    return progress?.within(this.replica.logEndOffset)
   }
 
   #whyFull(): string | undefined {

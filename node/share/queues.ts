@@ -41,6 +41,7 @@ import type { ControllerPort } from '../../kafka/control.ts'
 import type { LedPartitions } from '../../kafka/coordinator/share/leader/led-partitions.ts'
 import type { ShareStateClient } from '../../kafka/coordinator/share/operations.ts'
 import { countKey, longestBacklogs } from '../../kafka/coordinator/share/queue/backlog-by-key.ts'
+import type { JobFilter } from '../../kafka/coordinator/share/queue/held-bytes.ts'
 import { Jobs } from '../../kafka/coordinator/share/queue/jobs.ts'
 import { Progress } from '../../kafka/coordinator/share/queue/progress.ts'
 import {
@@ -56,13 +57,15 @@ import type { QueuesPort } from '../../kafka/share-ports.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { RetentionHold } from '../../storage/log/retention.ts'
 import type { Partitions } from '../replicas/partitions.ts'
-import { DeadLetterHold, type DeadLetterHoldDeps } from './dead-letter-hold.ts'
+import { DeadLetterHold, type DeadLetterHoldDeps, LetterFilter } from './dead-letter-hold.ts'
 import { takesDeadLetters } from './dead-letter-topics.ts'
+import { FinishedJobs, type FinishedJobsDeps } from './finished-jobs.ts'
 
 export interface QueuesDeps {
   readonly clock: Clock
   readonly logger: Logger
-  readonly partitions: Pick<Partitions, 'image' | 'find'>
+  readonly partitions: Pick<Partitions, 'image' | 'find' | 'topic' | 'leader'>
+  readonly relay: FinishedJobsDeps['relay']
   readonly controller: ControllerPort
   readonly states: ShareStateClient
   readonly led: LedPartitions
@@ -89,6 +92,8 @@ export class Queues implements QueuesPort {
   readonly #deps: QueuesDeps
   readonly #open = new Map<Partition, QueuePartition>()
   readonly #letterHolds = new Map<Partition, DeadLetterHold>()
+  readonly #letterDeps: DeadLetterHoldDeps
+  readonly #finished: FinishedJobs
   /** The metadata for which partitions were last opened, and from which `#groups` comes. */
   #applied: Pick<MetadataImage, 'configs' | 'features'> | undefined
   #grouped: MetadataImage['configs'] | undefined
@@ -96,7 +101,20 @@ export class Queues implements QueuesPort {
   #isClosed = false
 
   constructor(deps: QueuesDeps) {
+    const { clock, replays, partitions } = deps
     this.#deps = deps
+    const isQueue = (topic: string) => partitions.image.topics.has(topic) && this.#keepsJobs(topic)
+    const bytesMaxOf = (topic: string) => this.#number(topic, HOLD_BYTES)
+    this.#letterDeps = { clock, replays, isQueue, bytesMaxOf }
+    this.#finished = new FinishedJobs({
+      ...deps,
+      bytesMaxOf,
+      censusOf: (replica) => {
+        const led = (this.#holdsJobs(replica.topic) ? this.#open : this.#letterHolds).get(replica)
+        return led?.isOpen ? led.census : undefined
+      },
+      filterOf: (replica, groupIds) => this.#filterOf(replica, groupIds),
+    })
   }
 
   all(): QueuePartition[] {
@@ -161,7 +179,24 @@ export class Queues implements QueuesPort {
     const isHeld = this.#holdsJobs(topic)
     if (!isHeld && !this.#keepsLetters(topic)) return undefined
     const replica = this.#deps.partitions.find(topic, index)
-    return (replica && (isHeld ? this.open(replica)?.hold : this.#lettersOf(replica))) ?? FOLLOWING
+    if (replica === undefined) return FOLLOWING
+    const hold = (isHeld ? this.open(replica)?.hold : this.#lettersOf(replica)) ?? FOLLOWING
+    return {
+      ...hold,
+      thinning: this.#finished.thinningOf(replica),
+      onHeld: (segments) => {
+        hold.onHeld(segments)
+        void this.#finished.onHeld(replica, segments)
+      },
+    }
+  }
+
+  async #filterOf(replica: Partition, groupIds: readonly string[]): Promise<JobFilter | undefined> {
+    const { topic, topicId, index: partition } = replica
+    if (this.#keepsLetters(topic)) return new LetterFilter(this.#letterDeps, replica)
+    const groups = new Set([...groupIds, ...this.#groupsOf(topic), topic])
+    const keys = Array.from(groups, (groupId) => ({ groupId, topicId, partition }))
+    return (await Progress.read(this.#deps.states, keys, true))?.filter
   }
 
   #holdsJobs(topic: string): boolean {
@@ -178,10 +213,7 @@ export class Queues implements QueuesPort {
     if (known?.isOpen) return known
     known?.close()
     if (this.#isClosed || readerError(replica) !== NONE) return undefined
-    const { clock, replays, partitions } = this.#deps
-    const isQueue = (topic: string) => partitions.image.topics.has(topic) && this.#keepsJobs(topic)
-    const bytesMaxOf = (topic: string) => this.#number(topic, HOLD_BYTES)
-    const hold = new DeadLetterHold({ clock, replays, isQueue, bytesMaxOf }, replica)
+    const hold = new DeadLetterHold(this.#letterDeps, replica)
     this.#letterHolds.set(replica, hold)
     return hold
   }

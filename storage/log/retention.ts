@@ -37,8 +37,18 @@ export interface RetentionHold {
   readonly offset: number
   /** Set if the held records will be appended again, for which they need a new segment. */
   readonly isMovable?: true
+  /** Set while the held segments have many records that are no longer needed. */
+  readonly thinning?: Thinning | undefined
   /** Receives the expired segments that are kept. */
   onHeld(segments: readonly HeldSegment[]): void
+}
+
+/** Asks the cleaner to remove the records below `endOffset` that a hold does not need. */
+export interface Thinning {
+  readonly endOffset: number
+  /** Returns the offsets that stay. Control records other than transaction markers never do. */
+  neededIn(batch: Buffer): Promise<ReadonlySet<number>>
+  onDone(): void
 }
 
 export type HeldSegment = Pick<SegmentFacts, 'nextOffset' | 'sizeBytes'>

@@ -211,8 +211,7 @@ describe('chaos-tests/sim: the keys of a queue', () => {
   })
 
   scenario('gets no new partitions while its keys have limits', async (all, q) => {
-    const grow = (count: number) =>
-      all.ask(growTopic(remoteRequests(q.client), q.name, count))
+    const grow = (count: number) => all.ask(growTopic(remoteRequests(q.client), q.name, count))
     const rateLimit = { max: 2, per: '1h', perKey: true } as const
     for (const [at, limit] of [{ concurrencyPerKey: 2 }, { rateLimit }].entries()) {
       await (await q.work(limit, () => {})).close()

@@ -10,7 +10,8 @@ export const LOG_SETTINGS: readonly Setting[] = [
     'The maximum memory for the key map of one compaction. A change takes effect after a restart.',
   ),
   bool('log.cleaner.enable', true, null, FIXED).is(
-    'Whether topics with `cleanup.policy=compact` are compacted.',
+    'Whether topics with `cleanup.policy=compact` are compacted, and the finished jobs of a ' +
+      'queue are removed from behind an unfinished one.',
   ),
   list('log.dir', '.odradek', anyList('null', 'empty', 'duplicates'), FIXED).is(
     'The data directory, if `log.dirs` is not set.',

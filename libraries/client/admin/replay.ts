@@ -197,7 +197,7 @@ export class ReplayPlanner {
   readonly #allowsUnverified: boolean
   /** Undefined if the letters go to a handler, and nothing is written. */
   readonly #target: ReplayTarget | undefined
-  readonly #startOffsets = new Map<number, number>()
+  readonly #ranges = new Map<number, { earliest: number; latest: number }>()
   #hasAcls: boolean | undefined
 
   constructor(
@@ -233,19 +233,21 @@ export class ReplayPlanner {
     if (doubt === undefined) return verified
     // Genuine letters lose their evidence in these two ways. Without ACLs, whoever could forge one
     // could also write to the queue, so the replay lends nobody a permission.
-    const isPlausible = isBare || (hasPartition && (await this.#hasExpired(origin)))
+    const isPlausible =
+      isBare || (hasPartition && (await this.#hasExpired(origin, original === undefined)))
     if (isPlausible && !(await this.#isUnderAcls(origin.topic))) return verified
     return this.#allowsUnverified
       ? { ...verified, kind: 'unverified', doubt }
       : { kind: 'held', doubt }
   }
 
-  async #hasExpired({ topic, partition, offset }: Origin): Promise<boolean> {
-    if (offset >= (this.#startOffsets.get(partition) ?? 0)) {
-      const { earliest } = await lookUpRange(this.#requests, { topic, partition })
-      this.#startOffsets.set(partition, earliest)
+  /** A queue also removes expired jobs from behind an unfinished one, which leaves a gap. */
+  async #hasExpired({ topic, partition, offset }: Origin, isAbsent: boolean): Promise<boolean> {
+    const isBelow = ({ earliest = 0, latest = 0 } = {}) => offset < (isAbsent ? latest : earliest)
+    if (!isBelow(this.#ranges.get(partition))) {
+      this.#ranges.set(partition, await lookUpRange(this.#requests, { topic, partition }))
     }
-    return offset < this.#startOffsets.get(partition)!
+    return isBelow(this.#ranges.get(partition))
   }
 
   async #isUnderAcls(resourceName: string): Promise<boolean> {

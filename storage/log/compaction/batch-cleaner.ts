@@ -51,6 +51,7 @@ import { emptyBatch } from '../../../base/wire/batch/empty-batch.ts'
 import { RecordCursor } from '../../../base/wire/batch/record-cursor.ts'
 import { DECODED_BYTES_MAX, recordBytes } from '../../../base/wire/batch/records.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
+import type { Thinning } from '../retention.ts'
 import type { KeyMap } from './key-map.ts'
 
 /** Number of records between checks of the time slice. */
@@ -65,6 +66,8 @@ export interface CleaningTally {
 
 export interface BatchCleanerOptions {
   readonly map: KeyMap
+  /** If set, it decides which records stay, in place of the map. */
+  readonly thinning?: Thinning | undefined
   readonly slices: { isOver(): boolean; rest(): Promise<void> }
   readonly transactions: CleanedTransactions
   /** The first offset whose key is added to the map. */
@@ -138,11 +141,15 @@ export class BatchCleaner {
     const count = recordCountAt(source, position)
     // A marker outlasts its records, so that slow consumers still see how the transaction ended.
     if (count === 0 || (isDiscarded && (!isControl || isPastHorizon))) {
-      if (count > 0 && isControl) this.#noteGone(lastOffsetAt(source, position))
+      if (count > 0 && (isControl || this.#options.thinning))
+        this.#noteGone(lastOffsetAt(source, position))
       this.#drop(source, position, count, sink)
       return
     }
-    const { slices } = this.#options
+    const { slices, thinning } = this.#options
+    const isMarker = isControl && (thinning === undefined || producerIdAt(source, position) >= 0)
+    const batchBytes = () => source.subarray(position, end)
+    const needed = thinning && (isControl ? new Set() : await thinning.neededIn(batchBytes()))
     const records = this.#open(source, position)
     const baseOffset = baseOffsetAt(source, position)
     const kept: number[] = []
@@ -151,8 +158,9 @@ export class BatchCleaner {
       // Check at the first record too, because decompression may have used up the slice.
       if (index % RECORDS_PER_SLICE_CHECK === 0 && slices.isOver()) await slices.rest()
       this.#step(position)
-      if (!isControl && !this.#stays(records, baseOffset, horizon)) continue
+      if (!isMarker && !this.#stays(records, baseOffset, horizon, needed)) continue
       kept.push(this.#cursor.start)
+      if (needed !== undefined) continue
       if (this.#cursor.valueLength < 0 && this.#cursor.keyLength >= 0) hasTombstone = true
     }
     const keptCount = kept.length
@@ -214,11 +222,21 @@ export class BatchCleaner {
   }
 
   /** Whether the current record is the latest for its key and is not an expired tombstone. */
-  #stays(records: Buffer, baseOffset: number, horizon: number | undefined): boolean {
+  #stays(
+    records: Buffer,
+    baseOffset: number,
+    horizon: number | undefined,
+    needed: ReadonlySet<unknown> | undefined,
+  ): boolean {
     const { map, endOffset, deletionsNowMs } = this.#options
     const cursor = this.#cursor
     const offset = baseOffset + cursor.offsetDelta
-    if (offset >= endOffset) return true
+    if (offset >= endOffset || needed?.has(offset)) return true
+    if (needed !== undefined) {
+      // Like a tombstone, the record may have ended an earlier one, such as a delayed job.
+      this.#noteGone(offset)
+      return false
+    }
     // A record without a key was written before compaction was enabled. Nothing supersedes it.
     if (cursor.keyLength < 0) return true
     if (map.isSuperseded(records, offset, cursor.keyStart, cursor.keyLength)) return false

@@ -26,6 +26,7 @@ import {
 import { verifyBatch } from '../../../base/wire/batch/records.ts'
 import type { LogConfig } from '../config.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
+import type { Thinning } from '../retention.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/segment.ts'
 import type { LastOfProducer } from './batch-cleaner.ts'
 import {
@@ -174,6 +175,8 @@ export interface CleaningNeed {
   readonly firstDirtyOffset: number
   /** The offset after the last record that may be compacted. */
   readonly endOffset: number
+  /** Set if the pass removes what a retention hold does not need, instead of compacting. */
+  readonly thinning?: Thinning
 }
 
 export interface CleaningResult extends Readonly<CleaningTally> {
@@ -232,6 +235,16 @@ export class Cleaner {
     return { isDue, dirtyRatio, dirtyBytes, firstDirtyOffset, endOffset }
   }
 
+  /** A replica that had missed a removed record would have to copy the whole log again. */
+  thinningNeed(log: CleanableLog, thinning: Thinning): CleaningNeed | undefined {
+    if (this.#options.areAllInSync?.(log) === false) return undefined
+    const limit = Math.min(thinning.endOffset, log.compaction.cleanableLimit())
+    const last = log.compaction.closedSegments().findLast(({ nextOffset }) => nextOffset <= limit)
+    if (last === undefined) return undefined
+    const offsets = { firstDirtyOffset: last.nextOffset, endOffset: last.nextOffset }
+    return { isDue: true, dirtyRatio: 0, dirtyBytes: 0, ...offsets, thinning }
+  }
+
   /** A tombstone has a key, so a log with a deadline must not keep it until the next append. */
   #mayDropTombstones(log: CleanableLog, nowMs: number): boolean {
     const expireMs = this.#tombstonesExpireMs.get(log) ?? 0
@@ -250,9 +263,12 @@ export class Cleaner {
    * Runs one pass over the range that `need` returns, even if it is not due. On StorageError or
    * CorruptionError, segments that were already replaced stay replaced and the rest are unchanged.
    */
-  async clean(log: CleanableLog, nowMs: number): Promise<CleaningResult> {
+  async clean(
+    log: CleanableLog,
+    nowMs: number,
+    need = this.need(log, nowMs),
+  ): Promise<CleaningResult> {
     const tally = { readBytes: 0, writtenBytes: 0, keptRecords: 0, droppedRecords: 0 }
-    const need = this.need(log, nowMs)
     if (need.dirtyBytes === 0 && !need.isDue) return { ...tally, isComplete: true }
     try {
       const pass = new Pass({
@@ -266,8 +282,10 @@ export class Cleaner {
       })
       const { endOffset, tombstonesExpireMs } = await pass.run(nowMs)
       pass.checkLog()
-      this.#tombstonesExpireMs.set(log, tombstonesExpireMs)
-      this.#options.checkpoint.setFirstDirtyOffset(log.topic, log.partition, endOffset)
+      if (need.thinning === undefined) {
+        this.#tombstonesExpireMs.set(log, tombstonesExpireMs)
+        this.#options.checkpoint.setFirstDirtyOffset(log.topic, log.partition, endOffset)
+      } else if (endOffset === need.thinning.endOffset) need.thinning.onDone()
       return { ...tally, isComplete: true }
     } catch (error) {
       if (error instanceof LogChanged) return { ...tally, isComplete: false }
@@ -358,6 +376,7 @@ class Pass implements AbortedSource {
     const { deleteRetentionMs, markerRetentionMs } = this.#log.config
     return new BatchCleaner({
       map: this.#deps.map,
+      thinning: this.#deps.need.thinning,
       slices: this.#deps.slices,
       transactions: new CleanedTransactions(this, start),
       startOffset: start,

@@ -17,6 +17,7 @@ import {
   type CleaningNeed,
 } from '../compaction/cleaner.ts'
 import type { PartitionLog } from '../partition-log.ts'
+import type { RetentionHold } from '../retention.ts'
 import type { StoreContext } from './log-directory.ts'
 
 export interface CleaningOptions {
@@ -32,6 +33,7 @@ export interface CleaningDeps extends Pick<StoreContext, 'clock' | 'random' | 'l
   watermarkOf(log: PartitionLog): number
   /** Whether every replica has all committed records of the log. */
   areAllInSync(topic: string, partition: number): boolean
+  holdOf?(topic: string, partition: number): RetentionHold | undefined
   /** The time used for expiry. No log is compacted while it is undefined. */
   expiryTimeMs(): number | undefined
 }
@@ -122,13 +124,18 @@ export class Cleaning {
 
   #needOf(log: PartitionLog): CleaningNeed | undefined {
     const nowMs = this.#deps.expiryTimeMs()
-    if (nowMs === undefined || !log.config.isCompacted || log.isFailed) return undefined
+    if (nowMs === undefined || log.isFailed) return undefined
+    const { isCompacted } = log.config
+    const thinning = isCompacted
+      ? undefined
+      : this.#deps.holdOf?.(log.topic, log.partition)?.thinning
+    if (!isCompacted && thinning === undefined) return undefined
     // Mutation test: compact-mirror-copy
     if (log.retention.isSuspended) return undefined
     if (this.#isSkipped(log)) return undefined
     log.retention.noteHighWatermark(this.#deps.watermarkOf(log))
     try {
-      return this.#cleaner.need(log, nowMs)
+      return thinning ? this.#cleaner.thinningNeed(log, thinning) : this.#cleaner.need(log, nowMs)
     } catch (error) {
       this.#onFailure(log, error)
       return undefined
@@ -151,10 +158,11 @@ export class Cleaning {
   async #clean(log: PartitionLog): Promise<void> {
     const { clock, logger, probe } = this.#deps
     const nowMs = this.#deps.expiryTimeMs()
-    if (nowMs === undefined || this.#needOf(log)?.isDue !== true) return
+    const need = this.#needOf(log)
+    if (nowMs === undefined || !need?.isDue) return
     const startedMs = clock.monotonicMs()
     try {
-      const result = await this.#cleaner.clean(log, nowMs)
+      const result = await this.#cleaner.clean(log, nowMs, need)
       if (result.isComplete) probe.cleanings++
       else probe.abandonedCleanings++
       probe.cleanedReadBytes += result.readBytes

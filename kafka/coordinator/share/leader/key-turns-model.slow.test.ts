@@ -47,7 +47,8 @@ class Model {
     const isRated = random.below(2) === 0
     if (isRated) this.#queue.configure({ keyRateLimit: 1 + random.below(12) })
     this.#isSmall = isRated && random.below(3) > 0
-    if (this.#isSmall) this.#queue.limit({ keys: 3 + random.below(6), starts: 10_000 })
+    const open = 2 + random.below(20)
+    if (this.#isSmall) this.#queue.limit({ keys: 3 + random.below(6), open, starts: 10_000 })
   }
 
   play(): void {

@@ -241,7 +241,10 @@ export class KeyedBacklog {
       }
       offset = Math.min(batch.lastOffset + 1, endOffset)
     }
-    if (this.#hasFoundAll || (ahead === undefined && offset >= endOffset)) return turns.onCaughtUp()
+    if (this.#hasFoundAll || (ahead === undefined && offset >= endOffset)) {
+      turns.onCaughtUp()
+      return
+    }
     if (offset === from && offset < endOffset) return
     if (ahead === undefined) this.#caughtUpTo = offset
     else turns.onFound(ahead.keyId, offset, offset >= endOffset)

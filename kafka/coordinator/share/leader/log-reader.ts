@@ -200,6 +200,11 @@ class StoredBatch implements LogBatch {
   }
 }
 
+/** Wraps the bytes of one batch. */
+export function batchOf(bytes: Buffer): LogBatch {
+  return new StoredBatch(bytes, new Decodings())
+}
+
 function gap(firstOffset: number, lastOffset: number): LogBatch {
   const empty = { bytes: undefined, maxTimestampMs: -1, hasHoles: true, records: () => [] }
   return { firstOffset, lastOffset, ...empty, keys: () => ({ offsets: [], ids: [] }) }

@@ -1,20 +1,26 @@
 /** The expired segments that a partition keeps for its jobs, and the limit on their size. */
 import type { HeldSegment } from '../../../../storage/log/retention.ts'
+import { HeldBytes, type HeldBytesDeps, sizeOfSegments } from './held-bytes.ts'
 import type { Progress } from './progress.ts'
 
 export class Backlog {
   /** The segments that retention last kept, including those that only delayed jobs need. */
   held: readonly HeldSegment[] = []
   /** Undefined until the progress of the groups is known, and if retention keeps no jobs. */
-  unfinished: Pick<Progress, 'startOffset' | 'slowestGroup'> | undefined
+  unfinished: Pick<Progress, 'startOffset' | 'slowestGroup' | 'groupIds'> | undefined
+  readonly counts: HeldBytes
 
-  get heldBytes(): number {
-    return this.#bytesFrom(0)
+  constructor(deps: HeldBytesDeps) {
+    this.counts = new HeldBytes(deps)
   }
 
-  /** The size of the held segments from the oldest unfinished job on. */
+  get heldBytes(): number {
+    return sizeOfSegments(this.held)
+  }
+
+  /** The size of the unfinished jobs in the held segments. */
   get bytes(): number {
-    return this.unfinished === undefined ? 0 : this.#bytesFrom(this.unfinished.startOffset)
+    return this.unfinished === undefined ? 0 : this.counts.from(this.unfinished.startOffset)
   }
 
   /** Returns the error message for new jobs, or undefined if the backlog is within the limit. */
@@ -29,9 +35,5 @@ export class Backlog {
       `${cause} in partition ${partition} of queue ${topic}, which exceed their retention by ` +
       `more than queue.retention.hold.bytes (${bytesMax}). ${remedy}, or raise that limit.`
     )
-  }
-
-  #bytesFrom(offset: number): number {
-    return this.held.reduce((sum, one) => sum + (one.nextOffset > offset ? one.sizeBytes : 0), 0)
   }
 }

@@ -11,6 +11,7 @@ import {
 } from '../operations.ts'
 import type { ShareKey } from '../records.ts'
 import { AVAILABLE, indexOfOffset, isFinished, type StateBatch, sizeOf } from '../state-batches.ts'
+import type { JobFilter } from './held-bytes.ts'
 
 interface GroupState extends Pick<StateResult, 'startOffset' | 'batches' | 'keyStates'> {
   readonly groupId?: string
@@ -79,6 +80,23 @@ export class Progress {
     return this.hasGroups
   }
 
+  get filter(): JobFilter {
+    return {
+      stateOf: (fromOffset, toOffset) => {
+        const groups = this.#groups
+        if (!this.hasGroups || groups.some((one) => fromOffset >= finishedEndOf(one))) {
+          return 'unfinished'
+        }
+        const isOver = groups.every((one) => hasFinishedAll(one, fromOffset, toOffset))
+        return isOver ? 'finished' : undefined
+      },
+      unfinishedIn: (batch) => {
+        const { offsets, ids } = batch.keys()
+        return Array.from(offsets).filter((offset, at) => !this.isFinished(offset, ids[at]!))
+      },
+    }
+  }
+
   /** A job holds its ID until one group, and every group that is running, has finished it. */
   isIdFree(offset: number, keyId: number): boolean {
     let isFinished = false
@@ -142,6 +160,21 @@ export class Progress {
 function batchAt(batches: readonly StateBatch[], offset: number): StateBatch | undefined {
   const batch = batches[indexOfOffset(batches, offset)]
   return batch !== undefined && batch.firstOffset <= offset ? batch : undefined
+}
+
+/** The group has finished no record from this offset on. */
+function finishedEndOf({ startOffset, batches, keyStates: [keys] }: GroupState): number {
+  return Math.max(startOffset, keys?.frontier ?? (batches.at(-1)?.lastOffset ?? -1) + 1)
+}
+
+/** May be false although the group has finished all of [fromOffset, toOffset). */
+function hasFinishedAll(group: GroupState, fromOffset: number, toOffset: number): boolean {
+  const { startOffset, batches, keyStates } = group
+  if (toOffset <= startOffset) return true
+  if (keyStates[0] === undefined || toOffset > keyStates[0].frontier) return false
+  const next = batches[indexOfOffset(batches, fromOffset)]
+  const isPast = (offset = NO_POSITION) => offset === NO_POSITION || offset >= toOffset
+  return isPast(next?.firstOffset) && keyStates[0].keys.every(({ position }) => isPast(position))
 }
 
 function hasFinished(group: GroupState, offset: number, keyId: number): boolean {

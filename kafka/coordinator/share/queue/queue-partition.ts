@@ -32,6 +32,7 @@ import type { ShareProbe } from '../leader/probe.ts'
 import { INITIALIZE, operation, type ShareStateClient, SUMMARIZE, WRITE } from '../operations.ts'
 import type { ShareKey } from '../records.ts'
 import { Backlog } from './backlog.ts'
+import type { HeldCensus } from './held-bytes.ts'
 import { Jobs } from './jobs.ts'
 import { Progress } from './progress.ts'
 import { SCHEDULED, type Step, TICKED } from './records.ts'
@@ -88,7 +89,7 @@ export const NO_PROGRESS: Failure = {
 export class QueuePartition {
   readonly jobs = new Jobs()
   readonly replica: QueueReplica
-  readonly #backlog = new Backlog()
+  readonly #backlog: Backlog
   readonly #deps: QueuePartitionDeps
   readonly #log: StepLog
   readonly #key: ShareKey
@@ -112,6 +113,12 @@ export class QueuePartition {
     this.replica = replica
     this.#leaderEpoch = replica.leaderEpoch
     this.#key = { groupId: CHECKPOINT_GROUP, topicId: replica.topicId, partition: replica.index }
+    this.#backlog = new Backlog({
+      clock,
+      replica,
+      bytesMax: () => deps.settings().holdBytesMax,
+      filter: async () => this.#backlog.unfinished && (await this.#readGroups(true))?.filter,
+    })
     this.#log = new StepLog({
       clock,
       replica,
@@ -137,7 +144,8 @@ export class QueuePartition {
     const { offset, firmOffset } = this.#hold
     const onHeld = (segments: readonly HeldSegment[]) => {
       this.#backlog.held = segments
-      this.#applyLimit()
+      const startOffset = this.#backlog.unfinished?.startOffset ?? 0
+      void this.#backlog.counts.measure(segments, startOffset).then(() => this.#applyLimit())
     }
     if (!keepsJobs) return { offset: firmOffset, onHeld, isMovable: true }
     return { offset: groups.join() === this.#hold.groups ? offset : 0, onHeld }
@@ -146,6 +154,14 @@ export class QueuePartition {
   /** The backlog as a fraction of `queue.retention.hold.bytes`. Above 1, new jobs are rejected. */
   get holdRatio(): number {
     return this.#backlog.bytes / Math.max(1, this.#deps.settings().holdBytesMax)
+  }
+
+  /** Returns undefined unless the groups' progress is what keeps the held segments. */
+  get census(): HeldCensus | undefined {
+    const { counts, unfinished, bytes: unfinishedBytes } = this.#backlog
+    // The steps below this offset are not needed to rebuild the delayed jobs and schedules.
+    const endOffset = Math.min(counts.endOffset, this.#hold.firmOffset)
+    return unfinished && { endOffset, unfinishedBytes, groupIds: unfinished.groupIds }
   }
 
   #applyLimit(): void {
@@ -358,9 +374,9 @@ export class QueuePartition {
       const isHeld = progress.hasGroups || isEnabled
       const offset = isHeld ? progress.startOffset : firmOffset
       this.#hold = { offset: Math.min(offset, firmOffset), firmOffset, groups: groups.join() }
-      const { slowestGroup } = progress
+      const { slowestGroup, groupIds } = progress
       this.#backlog.unfinished =
-        isHeld && keepsJobs ? { startOffset: offset, slowestGroup } : undefined
+        isHeld && keepsJobs ? { startOffset: offset, slowestGroup, groupIds } : undefined
     }
     this.#applyLimit()
     this.#planCarry(firmOffset, progress?.startOffset ?? 0)
