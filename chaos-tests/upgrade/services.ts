@@ -103,6 +103,7 @@ export async function expectUploads(node: ServiceNode, name: string): Promise<vo
 export async function expectRestore(node: ServiceNode): Promise<void> {
   await using client = await connect({ brokers: node.server.bootstrap, ...quiet })
   await client.admin.deleteTopics(['parcels'])
-  await command(node, 'backup', 'restore', '--topic', 'parcels', '--yes')
+  // The cluster has users, and also a listener without authentication.
+  await command(node, 'backup', 'restore', '--topic', 'parcels', '--yes', '--allow-open')
   await expectParcels(node, client)
 }
