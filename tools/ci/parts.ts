@@ -57,8 +57,12 @@ const CHECKED: readonly Definition[] = [
   },
   {
     name: 'clients',
-    description: 'Real clients against three nodes, and the same requests to Apache Kafka',
-    commands: ['npm run interop -- --nodes 3', 'npm run interop -- --differential'],
+    description: 'Real clients against three nodes, and the same year and requests on Apache Kafka',
+    commands: [
+      'npm run interop -- --nodes 3',
+      'npm run interop -- --differential',
+      'node tools/compat/year/run.ts --peer both',
+    ],
   },
   {
     name: 'streams',

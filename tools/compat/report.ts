@@ -28,15 +28,15 @@ export class Report {
 
   add(client: string, line: DriverLine): void {
     const name = line.check ?? ''
+    const detail = line.detail ? `: ${line.detail.split('\n')[0]!.slice(0, 160)}` : ''
     if (line.skip !== undefined) {
       this.#omit(client, name, line.skip)
     } else if (line.ok === true) {
       this.#passed++
-      const detail = line.detail ? `: ${line.detail.split('\n')[0]!.slice(0, 80)}` : ''
       print(`ok   ${client}: ${name} (${line.ms ?? 0} ms)${detail}`)
     } else {
       this.#failures.push({ client, check: name, detail: line.detail ?? '' })
-      print(`FAIL ${client}: ${name} (${line.ms ?? 0} ms)`)
+      print(`FAIL ${client}: ${name} (${line.ms ?? 0} ms)${detail}`)
     }
   }
 

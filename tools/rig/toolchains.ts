@@ -152,6 +152,7 @@ const GO_SOURCES = [
   'mechanisms.go',
   'load.go',
   'delivery.go',
+  'year.go',
 ]
 
 /** Returns the path of the compiled Go driver. */

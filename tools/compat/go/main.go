@@ -257,6 +257,10 @@ func runMember(topic, group string) {
 }
 
 func main() {
+	if len(os.Args) >= 6 && os.Args[1] == "year" {
+		runYear(os.Args[2], os.Args[3], strings.Split(os.Args[4], ","), os.Args[5], os.Args[6:])
+		return
+	}
 	if len(os.Args) == 4 && os.Args[1] == "member" {
 		runMember(os.Args[2], os.Args[3])
 		return
