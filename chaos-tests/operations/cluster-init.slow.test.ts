@@ -94,6 +94,12 @@ describe('operations/cluster-init', function () {
       avro(schemaRegistry({ url, ca }), options),
       (error: RegistryError) => error.status === 401,
     )
+    const rotated = join(cwd, 'rotated.properties')
+    const text = readFileSync(configFile, 'utf8')
+    writeFileSync(rotated, text.replace('password="', 'password="old'))
+    const registry = schemaRegistry({ url, configFile: rotated })
+    writeFileSync(rotated, text)
+    await avro(registry, options)
     assert.throws(() => schemaRegistry({ url: 'http://registry.invalid', configFile }), /https:/)
   })
 

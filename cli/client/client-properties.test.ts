@@ -131,7 +131,7 @@ describe('cli/client/client-properties', () => {
       const client = 'sasl.oauthbearer.client.credentials.client'
       const credentials = `${client}.id=urn:ops\n${client}.secret=hush+/= %é`
       writeFileSync(file, `${OAUTH}${ENDPOINT}=${url}\n${credentials}\n${more}`)
-      return authorizationOf(readConfigFile(file), [])()
+      return authorizationOf(file, readConfigFile(file), []).authorization!()
     }
     try {
       const { message } = await authorize('').catch((error) => error)

@@ -11,6 +11,7 @@ import {
   type Security,
   textOf,
 } from '../../libraries/client/options/config-file.ts'
+import { FilePassword } from '../../libraries/client/options/file-password.ts'
 
 export interface Access {
   readonly network: Network
@@ -24,7 +25,8 @@ export function accessOf(file: string | undefined): Access {
   const { trust, login, brokers }: ClientConfig = file === undefined ? {} : readConfigFile(file)
   const network = trust === undefined ? realNetwork : new RealNetwork({ trust })
   if (login?.mechanism !== 'OAUTHBEARER') {
-    return { network, brokers, login: login && { ...login, random: realRandom } }
+    const own = login && { ...login, random: realRandom, file: new FilePassword(file!, login) }
+    return { network, brokers, login: own }
   }
   const { source, ...rest } = login
   const token = tokenSupplier(source, { clock: realClock, fetch, readText: textOf })

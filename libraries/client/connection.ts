@@ -23,6 +23,7 @@ import type { Infer, Struct, Written } from '../../base/wire/schema.ts'
 import { Writer } from '../../base/wire/writer.ts'
 import { certificateProblem } from './certificate-problem.ts'
 import { ClientError, WrongNodeError } from './errors.ts'
+import type { FilePassword } from './options/file-password.ts'
 import { ResponseFrames } from './response-frames.ts'
 
 export interface ClientDeps {
@@ -47,6 +48,8 @@ export interface PasswordLogin {
   /** If true, `user` is a delegation token ID and `password` is the token's HMAC in base64. */
   readonly isToken?: boolean
   readonly random: Random
+  /** Supplies the user and the password instead, if they come from a file. */
+  readonly file?: Pick<FilePassword, 'use'> | undefined
 }
 
 export interface NodeIdentity {
@@ -138,7 +141,18 @@ export class BrokerConnection implements ConnectionHandler {
   }
 
   /** Connects, negotiates versions and authenticates. Throws ClientError. */
-  static async connect(deps: ClientDeps, options: ConnectOptions): Promise<BrokerConnection> {
+  static connect(deps: ClientDeps, options: ConnectOptions): Promise<BrokerConnection> {
+    const { login } = options
+    if (login?.mechanism === 'OAUTHBEARER' || login?.file === undefined) {
+      return BrokerConnection.#open(deps, options)
+    }
+    return login.file.use(
+      (password) => BrokerConnection.#open(deps, { ...options, login: { ...login, ...password } }),
+      (error) => error instanceof ClientError && error.code === 'denied',
+    )
+  }
+
+  static async #open(deps: ClientDeps, options: ConnectOptions): Promise<BrokerConnection> {
     const { host, port, timeoutMs } = options
     const self = new BrokerConnection(deps.clock, options)
     try {

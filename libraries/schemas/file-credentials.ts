@@ -4,17 +4,19 @@ import { UserError } from '../../base/errors.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { tokenSupplier } from '../../base/security/token-source.ts'
 import { type Security, textOf } from '../client/options/config-file.ts'
-import { basicAuthorization, isHttpUrl } from './http-transport.ts'
+import { FilePassword } from '../client/options/file-password.ts'
+import { type HttpOptions, isHttpUrl } from './http-transport.ts'
 
 /**
- * Returns a function that provides the Authorization header. Throws UserError if the credentials
+ * Returns the transport's options for the credentials in `file`. Throws UserError if they
  * would cross the network unencrypted.
  */
 export function authorizationOf(
+  file: string,
   { login }: Security,
   urls: readonly string[],
-): () => Promise<string | undefined> {
-  if (login === undefined) return async () => undefined
+): Pick<HttpOptions, 'authorization' | 'password'> {
+  if (login === undefined) return {}
   const exposed = urls
     .filter(isHttpUrl)
     .map((one) => new URL(one))
@@ -24,8 +26,7 @@ export function authorizationOf(
       `${exposed.origin} does not use https://, so it cannot get the credentials of configFile`,
     )
   }
-  if (login.mechanism !== 'OAUTHBEARER')
-    return async () => basicAuthorization(login.user, login.password)
+  if (login.mechanism !== 'OAUTHBEARER') return { password: new FilePassword(file, login) }
   const token = tokenSupplier(login.source, { clock: realClock, fetch, readText: textOf })
-  return async () => `Bearer ${await token()}`
+  return { authorization: async () => `Bearer ${await token()}` }
 }

@@ -2,6 +2,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { RequestOptions } from 'node:https'
 import { messageOf, UserError } from '../../base/errors.ts'
+import type { FilePassword } from '../client/options/file-password.ts'
 import {
   MEDIA_TYPE,
   RegistryError,
@@ -15,6 +16,8 @@ export interface HttpOptions {
   readonly urls: readonly string[]
   /** Returns the Authorization header for a URL without credentials. */
   authorization?(): string | undefined | Promise<string | undefined>
+  /** Takes the place of `authorization`. */
+  readonly password?: FilePassword | undefined
   readonly tls?: RequestOptions | undefined
   readonly timeoutMs: number
   readonly request?: typeof httpRequest
@@ -39,7 +42,7 @@ export function httpTransport(options: HttpOptions): Transport {
     for (let attempt = 1; ; attempt++) {
       const at = (first + attempt - 1) % urls.length
       try {
-        const body = await exchange(urls[at]!, request, options)
+        const body = await withPassword(urls[at]!, request, options)
         preferred = at
         return body
       } catch (error) {
@@ -48,6 +51,18 @@ export function httpTransport(options: HttpOptions): Transport {
       }
     }
   }
+}
+
+function withPassword(url: URL, request: RestRequest, options: HttpOptions): Promise<unknown> {
+  if (options.password === undefined) return exchange(url, request, options)
+  return options.password.use(
+    ({ user, password }) =>
+      exchange(url, request, {
+        ...options,
+        authorization: () => basicAuthorization(user, password),
+      }),
+    (error) => error instanceof RegistryError && error.status === 401,
+  )
 }
 
 async function exchange(url: URL, request: RestRequest, options: HttpOptions): Promise<unknown> {

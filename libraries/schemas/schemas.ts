@@ -75,7 +75,9 @@ export function schemaRegistry(options: RegistryOptions): SchemaRegistry {
   const config = configFile === undefined ? {} : readConfigFile(text('configFile', configFile))
   const transport = httpTransport({
     urls,
-    authorization: token ? async () => `Bearer ${await token()}` : authorizationOf(config, urls),
+    ...(token
+      ? { authorization: async () => `Bearer ${await token()}` }
+      : authorizationOf(configFile!, config, urls)),
     tls: { ...httpsOptionsOf(config), ...(ca !== undefined && { ca }) },
     timeoutMs: TIMEOUT_MS,
   })

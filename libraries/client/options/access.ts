@@ -14,6 +14,7 @@ import { persist } from '../retry.ts'
 import { type ClientConfig, readConfigFile, textOf } from './config-file.ts'
 import type { ConnectionOptions, Login, OAuthLogin } from './connection-options.ts'
 import { durationMs } from './duration.ts'
+import { FilePassword } from './file-password.ts'
 import { trustOf } from './tls.ts'
 import { text } from './values.ts'
 
@@ -25,6 +26,8 @@ export interface Access {
   readonly bootstrap: readonly string[]
   readonly trust: TlsTrust | undefined
   readonly login: CheckedLogin | OAuthLogin | undefined
+  /** `configFile`, if the credentials come from it. */
+  readonly loginFile?: string | undefined
   readonly connectTimeoutMs: number
 }
 
@@ -69,6 +72,7 @@ export function accessOf(clientId: string, options: ConnectionOptions): Access {
     bootstrap: addressesOf(brokers),
     trust: tls === undefined ? config.trust : trustOf(tls),
     login: sasl && (sasl.mechanism === 'OAUTHBEARER' ? oauthLoginOf(sasl) : loginOf(sasl)),
+    loginFile: options.sasl === undefined ? configFile : undefined,
   }
 }
 
@@ -90,7 +94,7 @@ export function clusterOf(access: Access, deliveryTimeoutMs = Infinity): Cluster
       bootstrap,
       clientId,
       timeoutMs: REQUEST_TIMEOUT_MS,
-      login: login && clientLoginOf(login, tokenMs),
+      login: login && clientLoginOf(login, tokenMs, access.loginFile),
     },
   )
 }
@@ -113,10 +117,15 @@ export async function startUp<T>(
   return persist(cluster, deadlineMs, prepare)
 }
 
-function clientLoginOf(login: CheckedLogin | OAuthLogin, timeoutMs: number): SaslCredentials {
+function clientLoginOf(
+  login: CheckedLogin | OAuthLogin,
+  timeoutMs: number,
+  path: string | undefined,
+): SaslCredentials {
   if (login.mechanism !== 'OAUTHBEARER') {
     const { delegationToken: isToken, ...rest } = login
-    return { ...rest, isToken, random: realRandom }
+    const file = path === undefined ? undefined : new FilePassword(path, login)
+    return { ...rest, isToken, random: realRandom, file }
   }
   const token = tokenSupplier(login, { clock: realClock, fetch, readText: textOf, timeoutMs })
   return { mechanism: login.mechanism, token, extensions: login.extensions }
