@@ -11,7 +11,9 @@ import { STALE_FOR_MS, WITHOUT_CONTROLLER_MS } from '../base/timings.ts'
 import type { World } from '../base/world.ts'
 import { expectNoLostPeers, nodeSecurity } from '../kafka/config/node-security.ts'
 import type { Settings } from '../kafka/config/settings.ts'
+import { type Disagreement, defaultsIn, disagreementsOf } from '../kafka/config/shared-defaults.ts'
 import { registrationRequest } from '../kafka/metadata/brokers/broker-registrations.ts'
+import { declarationsIn, declaredDefaults } from '../kafka/metadata/brokers/declared-defaults.ts'
 import { Controller } from '../kafka/metadata/controller/controller.ts'
 import type { View } from '../kafka/metadata/controller/decision.ts'
 import { isStale } from '../kafka/metadata/fitness/self-judgement.ts'
@@ -79,6 +81,13 @@ export interface ClusterMemberDeps {
 
 const SUCCESSOR_POLL_MS = 50
 
+interface Agreement {
+  brokers: MetadataImage['brokers']
+  readonly declarations: string
+  readonly disagreements: readonly Disagreement[]
+  readonly settings: Settings
+}
+
 export class ClusterMember {
   readonly self: SelfIdentity
   readonly mesh: Mesh
@@ -105,7 +114,10 @@ export class ClusterMember {
   /** The port for traffic between nodes; undefined if there is no controller listener. */
   #port: number | undefined
   /** Cached until the configs in the image change, because settings are read very often. */
-  #settings: { readonly configs: MetadataImage['configs']; readonly current: Settings } | undefined
+  #settings:
+    | { readonly configs: MetadataImage['configs']; readonly base: Settings; current: Settings }
+    | undefined
+  #agreement: Agreement | undefined
 
   constructor(deps: ClusterMemberDeps) {
     const { world, settings, logger, claim } = deps
@@ -204,16 +216,37 @@ export class ClusterMember {
     return { image, nextOffset: image.offset + 1, settings: this.settings(), voterIds }
   }
 
-  /** Returns the settings with dynamic overrides applied. */
+  /** The defaults on which the files of the brokers differ. */
+  get disagreements(): readonly Disagreement[] {
+    return this.#agree().disagreements
+  }
+
+  #agree(): Agreement {
+    const { image } = this.quorum
+    const last = this.#agreement
+    if (last?.brokers === image.brokers) return last
+    const { brokers } = image
+    const declarations = declarationsIn(image)
+    if (last?.declarations === declarations) return Object.assign(last, { brokers })
+    const own = this.#deps.settings
+    // This node's registration may still be that of its previous run.
+    const declared = declaredDefaults(declarations).set(own.nodeId, defaultsIn(own.statics))
+    const disagreements = own.isBroker ? disagreementsOf(declared) : []
+    const settings = own.withAgreed(new Map(disagreements.flatMap(({ statics }) => [...statics])))
+    this.#agreement = { brokers, declarations, disagreements, settings }
+    return this.#agreement
+  }
+
+  /** Returns the settings with the brokers' shared defaults and the dynamic overrides applied. */
   settings(): Settings {
-    const { settings } = this.#deps
+    const { settings } = this.#agree()
     const { image } = this.quorum
     const { configs } = image
-    if (this.#settings?.configs !== configs) {
+    if (this.#settings?.configs !== configs || this.#settings.base !== settings) {
       const overrides = (name: string) =>
         openOverrides(overridesOf(image, RESOURCE.broker, name), this.vault?.())
       const current = settings.withDynamic(overrides(''), overrides(String(this.self.nodeId)))
-      this.#settings = { configs, current }
+      this.#settings = { configs, base: settings, current }
     }
     return this.#settings.current
   }
@@ -388,6 +421,7 @@ export class ClusterMember {
       endpoints: [...this.#advertised(), ...this.#ownAddress()],
       directoryIds: claim.logDirectoryIds,
       leaseMs: this.session.timeoutMs,
+      defaults: defaultsIn(settings.statics),
       keyIds: this.vault?.().keyIds,
       servesRegistry: settings.address('schema.registry.address') !== undefined,
     })

@@ -848,6 +848,24 @@ tests:
       - expr: count(ALERTS{alertname="LogFailed", alertstate="firing"}) > bool 0
         eval_time: 100s
         exp_samples: []
+  - name: SettingsDiffer fires
+    interval: 1m
+    input_series:
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="settings-differ"}'
+        values: '0x65'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="SettingsDiffer", alertstate="firing"}) > bool 0
+        eval_time: 65m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: SettingsDiffer stays quiet
+    interval: 1m
+    input_series:
+      - series: 'odradek_finding_seconds{job="odradek",instance="n1",kind="settings-differ"}'
+        values: '0x30 stale'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="SettingsDiffer", alertstate="firing"}) > bool 0
+        eval_time: 65m
+        exp_samples: []
   - name: ClockOff fires
     interval: 10s
     input_series:

@@ -387,6 +387,14 @@ groups:
           summary: 'The clock of {{ $labels.instance }} differs from those of the other nodes by more than a minute.'
           description: 'Records that get their timestamp from this node may be retained for too long or deleted too early.'
           runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#clockoff'
+      - alert: SettingsDiffer
+        expr: 'odradek_finding_seconds{kind="settings-differ"}'
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: 'The file of {{ $labels.instance }} has other defaults for topics or groups than those of other nodes.'
+          description: 'Its value does not apply.'
+          runbook_url: '{{ range query "odradek:manual" }}{{ .Labels.url }}{{ end }}docs/operate/runbooks.md#settingsdiffer'
       - alert: CertificateExpired
         expr: 'odradek_finding_seconds{kind="certificate-expired"} or on (instance) (last_over_time(odradek_certificate_expiry_timestamp_seconds[1d]) < time() and on (job, instance) up == 0)'
         for: 0s

@@ -73,12 +73,16 @@ export interface SettingsOrigin {
   readonly file?: string | undefined
 }
 
+/** Replaces static settings. Undefined removes one. */
+type Agreed = ReadonlyMap<string, string | undefined>
+
 export class Settings {
   /** The static settings by name, including profile values and derived settings. */
   readonly statics: Overrides
   readonly origin: SettingsOrigin
   readonly #own: Overrides
   readonly #clusterDefaults: Overrides
+  readonly #agreed: Agreed
   readonly layers: readonly Layer[]
   /** A cache of parsed values, by name. */
   readonly #values = new Map<string, ParsedValue | null>()
@@ -89,15 +93,17 @@ export class Settings {
     origin: SettingsOrigin = {},
     clusterDefaults: Overrides = NOTHING,
     own: Overrides = NOTHING,
+    agreed: Agreed = NOTHING,
   ) {
     this.statics = statics
     this.origin = origin
     this.#clusterDefaults = clusterDefaults
     this.#own = own
+    this.#agreed = agreed
     this.layers = [
       { source: SOURCE.broker, get: (name) => this.#own.get(name) },
       { source: SOURCE.brokerDefault, get: (name) => this.#clusterDefaults.get(name) },
-      { source: SOURCE.static, get: (name) => this.statics.get(name) },
+      { source: SOURCE.static, get: (name) => (agreed.has(name) ? agreed : statics).get(name) },
       { source: SOURCE.default, get: (name) => brokerSetting(name)?.default ?? undefined },
     ]
   }
@@ -113,7 +119,13 @@ export class Settings {
   withDynamic(clusterDefaults: Overrides, own: Overrides): Settings {
     const effective = (values: Overrides) =>
       new Map([...values].filter(([name]) => !isReadAtStartup(name)))
-    return new Settings(this.statics, this.origin, effective(clusterDefaults), effective(own))
+    const { statics, origin } = this
+    return new Settings(statics, origin, effective(clusterDefaults), effective(own), this.#agreed)
+  }
+
+  /** Returns a copy with the values of shared-defaults.ts in place of the file's. */
+  withAgreed(agreed: Agreed): Settings {
+    return new Settings(this.statics, this.origin, this.#clusterDefaults, this.#own, agreed)
   }
 
   /** Returns the static settings as they apply to a listener, or to one of its SASL mechanisms. */

@@ -31,6 +31,7 @@ import {
   leaderLacksRecords,
   leaderWithoutClients,
   nodeCrashing,
+  settingsDiffer,
   shareStateWritesFailing,
 } from './rules/node-state.ts'
 import { queueFindings } from './rules/queues.ts'
@@ -201,6 +202,7 @@ export class TrendMonitor {
     yield* clientStateNearLimit(nodeId, clientState.usage(), clientState.mainSource)
     yield* certificateExpiry(nodeId, this.#world.certificateEndsMs?.(), nowMs)
     yield* clockOff(nodeId, member.mesh.time.aheadMs)
+    yield* settingsDiffer(nodeId, member.disagreements)
     const { replicationProbe, coordinators, backups } = this.#node
     this.#objections.add(atMs, replicationProbe.objections)
     yield* leaderLacksRecords(nodeId, this.#objections)

@@ -13,6 +13,7 @@ import { Slices } from '../../base/slices.ts'
 import type { Turn } from '../../base/turn.ts'
 import { replicationFactorOf } from '../../base/wire/replication-factor.ts'
 import type { DataPort, LeaderHint, NodeEndpoint, TopicPort } from '../../kafka/broker.ts'
+import { declarationsIn } from '../../kafka/metadata/brokers/declared-defaults.ts'
 import type { MetadataDelta } from '../../kafka/metadata/image/apply.ts'
 import { demotedNodes } from '../../kafka/metadata/image/demoted-nodes.ts'
 import {
@@ -108,6 +109,8 @@ export interface PartitionsDeps extends Omit<ReplicaContext, 'image' | 'brokerEp
 export class Partitions implements DataPort {
   readonly #deps: PartitionsDeps
   readonly #partitionDeps: PartitionDeps
+  /** The brokers' shared defaults when the logs were last configured. */
+  #declarations = ''
   readonly #byName = new Map<string, HostedTopic>()
   readonly #byId = new Map<string, HostedTopic>()
   readonly #waiting: PeriodicChecks<Partition>
@@ -790,10 +793,14 @@ export class Partitions implements DataPort {
   }
 
   #applyConfigs(delta: MetadataDelta): void {
+    const before = this.#declarations
+    if (delta.changedBrokers.size > 0) this.#declarations = declarationsIn(this.image)
+    const areDefaultsChanged =
+      this.#declarations !== before ||
+      delta.changedConfigs.some(({ type }) => type === RESOURCE.broker)
+    if (areDefaultsChanged) for (const topic of this.#byName.keys()) this.#configure(topic)
     for (const { type, name } of delta.changedConfigs) {
       if (type === RESOURCE.topic) this.#configure(name)
-      else if (type === RESOURCE.broker)
-        for (const topic of this.#byName.keys()) this.#configure(topic)
     }
   }
 

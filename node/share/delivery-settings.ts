@@ -22,12 +22,14 @@ export function cachedDeliverySettings(
   broker: () => Settings,
 ): (groupId: string, topic: string) => DeliverySettings {
   const cache = new Map<string, DeliverySettings>()
-  let seen: Pick<MetadataImage, 'configs' | 'features'> | undefined
+  let seen: { defaults: Settings; features: MetadataImage['features'] } | undefined
   return (groupId, topic) => {
-    const { configs, features } = image()
-    if (configs !== seen?.configs || features !== seen.features || cache.size > CACHED_MAX) {
+    const { features } = image()
+    // The broker's settings are a new object after any change of a setting.
+    const defaults = broker()
+    if (defaults !== seen?.defaults || features !== seen.features || cache.size > CACHED_MAX) {
       cache.clear()
-      seen = { configs, features }
+      seen = { defaults, features }
     }
     const key = `${topic}/${groupId}`
     let settings = cache.get(key)

@@ -22,6 +22,7 @@ import type {
   BrokerRegistrationResponse,
 } from '../../../base/wire/messages/62-broker-registration.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
+import type { Defaults } from '../../config/shared-defaults.ts'
 import type { Decision, View } from '../controller/decision.ts'
 import { leaseFeature } from '../fitness/lease-lengths.ts'
 import { replay } from '../image/apply.ts'
@@ -37,6 +38,7 @@ import {
   type PartitionTarget,
 } from '../partitions/partition-change.ts'
 import { keyFeature } from '../security/secrets.ts'
+import { defaultsFeature } from './declared-defaults.ts'
 
 /** The information that a starting broker sends to the controller. */
 export interface Registration {
@@ -58,6 +60,7 @@ export interface Registration {
   readonly servesRegistry?: boolean
   /** The longest lease that the broker will use. */
   readonly leaseMs?: number
+  readonly defaults?: Defaults
 }
 
 const PLAINTEXT = 0
@@ -66,6 +69,7 @@ export function registrationRequest(registration: Registration): BrokerRegistrat
   const features = [...SUPPORTED_FEATURES, ...(registration.keyIds ?? []).map(keyFeature)]
   if (registration.servesRegistry === true) features.push(REGISTRY_FEATURE)
   if (registration.leaseMs !== undefined) features.push(leaseFeature(registration.leaseMs))
+  if (registration.defaults !== undefined) features.push(defaultsFeature(registration.defaults))
   return {
     brokerId: registration.nodeId,
     clusterId: registration.clusterId,

@@ -56,6 +56,7 @@ export const CATALOGUE = {
   'retention-hold-filling': ['warning', 'QueueRetentionHoldFilling'],
   'consumer-stale': ['warning', 'ConsumerStale'],
   'clock-off': ['warning', 'ClockOff'],
+  'settings-differ': ['warning', 'SettingsDiffer'],
   'object-store-contested': ['critical', 'ObjectStoreContested', 'warning'],
   'backup-damaged': ['critical', 'BackupDamaged', 'warning'],
   'backup-failed': ['warning', 'BackupFailed'],

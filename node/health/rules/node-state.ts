@@ -1,6 +1,7 @@
 /** The rules for the state of one node, such as its connections, its certificate and its clock. */
 
 import { counted, durationText } from '../../../base/units.ts'
+import type { Disagreement } from '../../../kafka/config/shared-defaults.ts'
 import type { MetadataImage } from '../../../kafka/metadata/image/image.ts'
 import { backupFailureOf, needsOfCause } from '../../../kafka/metadata/tier/backup-failure.ts'
 import type { ConnectionUsage } from '../../../kafka/server/connection-limits.ts'
@@ -85,6 +86,25 @@ export function* clockOff(node: number, aheadMs: number): Generator<Guarded<Find
       aheadMs < JUMP_THRESHOLD_MS
         ? 'Synchronize the clocks with NTP.'
         : 'Synchronize the clocks with NTP. If they are right, as after a shutdown, wait a day.',
+  }
+}
+
+export function* settingsDiffer(
+  node: number,
+  disagreements: readonly Disagreement[],
+): Generator<Guarded<Finding>> {
+  const overruled = disagreements.filter(({ values, agreed }) => values.get(node) !== agreed)
+  if (overruled.length === 0) return
+  const textOf = (value: string | null) => (value === null ? 'no value' : `'${value}'`)
+  const sentences = overruled.map(({ name, values, agreed }) => {
+    const own = [...values].map(([id, value]) => `node ${id} has ${textOf(value)}`)
+    return `For ${name}, ${own.join(', ')}, and all apply ${textOf(agreed)}.`
+  })
+  yield {
+    ...ofNode('settings-differ', node),
+    title: `Node ${node} differs from other nodes in ${overruled.map(({ name }) => name).join(', ')}`,
+    evidence: sentences.join(' '),
+    action: 'Give every broker the same value in its file, and restart those that you change.',
   }
 }
 
