@@ -120,6 +120,55 @@ describe('cli/deploy/init', () => {
     assert.equal(load(4).text('cluster.id'), load(1).text('cluster.id'))
   })
 
+  const append = (id: number, lines: string) =>
+    writeFileSync(
+      join(dir, `node-${id}/server.properties`),
+      read(`node-${id}/server.properties`) + lines,
+    )
+
+  it('gives a new node the settings that the others share, but not their identity', () => {
+    init(...THREE)
+    for (const id of [1, 2, 3]) {
+      append(
+        id,
+        `log.retention.hours=2160\nsuper.users=User:ops\nbroker.rack=a\nnum.partitions=${id + 4}\n`,
+      )
+    }
+    init('4=10.0.0.4')
+    const names = ['log.retention.hours', 'super.users', 'broker.rack', 'num.partitions']
+    const values = names.map((name) => load(4).statics.get(name))
+    assert.deepEqual(values, ['2160', 'User:ops', undefined, undefined])
+    assert.equal(load(4).nodeId, 4)
+  })
+
+  it('removes a voter from everything that it generates, and asks who replaces it', () => {
+    const run = (options: object) => initCluster([], { dir, days: '825', ...options })
+    init(...THREE)
+    for (const id of [1, 2, 3]) append(id, 'log.retention.hours=2160\n')
+    init('4=10.0.0.4', '5=10.0.0.5')
+    const rejected = changedBy(() => {
+      assert.throws(() => run({ remove: '2' }), /--voters/)
+      assert.throws(() => run({ remove: '7' }), /none of the nodes/)
+      assert.throws(() => run({ remove: '2', voters: '1,2,3' }), /none of the nodes/)
+    })
+    assert.deepEqual(rejected, [])
+    run({ remove: '2', voters: '1,3,5' })
+    run({ remove: '5' })
+    for (const id of [1, 3, 4]) {
+      assert.deepEqual(
+        load(id).voters.map((voter) => voter.id),
+        [1, 3, 4],
+      )
+      assert.deepEqual(
+        [load(id).isController, load(id).number('log.retention.hours')],
+        [true, 2160],
+      )
+    }
+    for (const path of ['client.properties', 'prometheus/prometheus.yml', 'nodes.json']) {
+      assert.doesNotMatch(read(path), /10\.0\.0\.[25]/, path)
+    }
+  })
+
   it('gives all nodes one key for their secrets, and never replaces that of a node', () => {
     init(...THREE)
     const keysOf = (id: number) => read(`node-${id}/${load(id).text('secrets.key.file')}`)

@@ -12,6 +12,7 @@ import { realRandom } from '../../../base/real/random.ts'
 import { Vault } from '../../../base/security/vault.ts'
 import { commandOf } from '../../../base/shell-command.ts'
 import { decodeText } from '../../../base/text.ts'
+import { parseProperties } from '../../../kafka/config/properties.ts'
 import { newUuid } from '../../../kafka/metadata/identity/meta-properties.ts'
 import { EXIT } from '../../client/session.ts'
 import {
@@ -28,7 +29,14 @@ import { print, printStatus } from '../../output.ts'
 import { onFile, replaceFile } from '../../private-files.ts'
 import { SETTINGS_FILE } from '../../server/settings-file.ts'
 import { PACKAGE_ROOT } from '../package-copy.ts'
-import { kafkaAddress, type Member, mergeMembers, parseMembers } from './members.ts'
+import {
+  changeMembers,
+  expectOwnAddresses,
+  kafkaAddress,
+  type Member,
+  mergeMembers,
+  parseMembers,
+} from './members.ts'
 import { newKeyFile, newPassword, SECRETS_KEY } from './secure-settings.ts'
 import {
   CA_CERTIFICATE,
@@ -44,6 +52,8 @@ import {
 export interface InitOptions {
   readonly dir: string
   readonly days: string
+  readonly remove?: string
+  readonly voters?: string
 }
 
 const CLUSTER_ID = 'cluster-id'
@@ -65,13 +75,15 @@ export function addInitCommand(group: Command): void {
     .command('init')
     .description(
       'Write the settings, certificates and passwords of a secure cluster. Run it again to renew ' +
-        'the certificates or to add a node',
+        'the certificates, or to add or remove a node',
     )
     .argument(
       '[nodes...]',
       'Each node as ID=HOST[:PORT][,HOST...] (default: those of earlier runs)',
     )
     .option('--dir <directory>', 'Directory for the files', 'secrets')
+    .option('--remove <ids>', 'Leave these nodes out from now on, as in 2 or 2,5')
+    .option('--voters <ids>', 'The voters, if they have changed, as in 1,3,4')
     .addOption(daysOption())
     .action((nodes: string[], options: InitOptions) => {
       report(options.dir, initCluster(nodes, options))
@@ -86,15 +98,24 @@ interface Outcome {
   readonly adopted: readonly number[]
   /** The existing settings files whose text has changed. */
   readonly changed: readonly string[]
+  readonly removed: readonly Member[]
 }
 
 export function initCluster(nodes: readonly string[], options: InitOptions): Outcome {
   const { dir } = options
   const days = daysOf(options.days)
   const known = readMembers(dir)
-  const named = nodes.length === 0 ? known : parseMembers(nodes, known)
-  if (named.length === 0) throw usage('name the nodes, as in 1=10.0.0.1 2=10.0.0.2 3=10.0.0.3')
-  const members = mergeMembers(known, named)
+  const given = parseMembers(nodes, known)
+  if (known.length + given.length === 0) {
+    throw usage('name the nodes, as in 1=10.0.0.1 2=10.0.0.2 3=10.0.0.3')
+  }
+  const members = changeMembers(mergeMembers(known, given), options)
+  expectOwnAddresses(members)
+  const isRenewal = nodes.length === 0 && (options.remove ?? options.voters) === undefined
+  const named = members.filter(
+    ({ nodeId }) => isRenewal || given.some((it) => it.nodeId === nodeId),
+  )
+  const removed = known.filter(({ nodeId }) => !members.some((it) => it.nodeId === nodeId))
   expectPrivate(dir)
   if (known.length === 0) expectAllNamed(dir, named)
   const existing = readAuthority(dir)
@@ -104,6 +125,7 @@ export function initCluster(nodes: readonly string[], options: InitOptions): Out
   const plan = { ...credentialsIn(dir, existing), members }
   const keys = keysIn(dir)
   const before = { ...plan, members: known }
+  const shared = sharedSettings(dir, before)
   const { clusterId } = plan
   const write = (path: string, text: string) => replaceFile(join(dir, path), text)
 
@@ -126,11 +148,8 @@ export function initCluster(nodes: readonly string[], options: InitOptions): Out
     // The folder of another node may have been moved to its machine.
     if (!isNamed && !existsSync(file)) continue
     const old = known.find(({ nodeId }) => nodeId === member.nodeId)
-    const isChanged = update(
-      file,
-      old && serverProperties(before, old),
-      serverProperties(plan, member),
-    )
+    const text = serverProperties(plan, member, existsSync(file) ? {} : shared)
+    const isChanged = update(file, old && serverProperties(before, old), text)
     if (isChanged) changed.push(file)
     if (!isNamed) continue
     // A node's own file may have newer keys, without which its secrets would be lost.
@@ -150,11 +169,31 @@ export function initCluster(nodes: readonly string[], options: InitOptions): Out
   copy(RULE_FILES, join(PACKAGE_ROOT, 'deploy/prometheus'), join(dir, 'prometheus'))
   if (members.some(isPod)) copy(SECRET_FILES, dir, join(dir, 'kubernetes'))
   write(MEMBERS, `${JSON.stringify(members, null, 2)}\n`)
-  return { known, named, adopted, changed }
+  return { known, named, adopted, changed, removed }
 }
 
 const folderOf = (dir: string, { nodeId }: Member): string => join(dir, `node-${nodeId}`)
 const isPod = ({ hosts }: Member): boolean => hosts.some((host) => host.endsWith('.svc'))
+
+/** Settings that say which node a file belongs to. */
+const IDENTITY = /^(node\.id|broker\.(id|rack)|process\.roles|controller\.quorum\.|sasl\.first\.)/
+
+/** Returns what the owner has added to, or changed in, every folder that is still in `dir`. */
+function sharedSettings(dir: string, plan: ClusterPlan): Record<string, string> {
+  const valuesIn = (text: string) => new Map(parseProperties(text).map((it) => [it.name, it.value]))
+  const [first = [], ...others] = plan.members.flatMap((member) => {
+    const file = join(folderOf(dir, member), SETTINGS_FILE)
+    if (!existsSync(file)) return []
+    const generated = valuesIn(serverProperties(plan, member))
+    const isShared = ([name, value]: [string, string]) =>
+      generated.get(name) !== value &&
+      !IDENTITY.test(name) &&
+      !(/(listeners|address)$/.test(name) && member.hosts.some((host) => value.includes(host)))
+    return new Map([...valuesIn(read(file))].filter(isShared))
+  })
+  const common = [...first].filter(([name, value]) => others.every((it) => it.get(name) === value))
+  return Object.fromEntries(common)
+}
 
 function readMembers(dir: string): Member[] {
   const file = join(dir, MEMBERS)
@@ -249,8 +288,14 @@ function update(file: string, before: string | undefined, after: string): boolea
     return true
   }
   const lines = text.split(/\r?\n/)
-  if (removed.length === added.length && removed.every((line) => lines.includes(line))) {
-    replaceFile(file, lines.map((line) => added[removed.indexOf(line)] ?? line).join('\n'))
+  // The order of a node's settings does not matter, so their number may change.
+  const canPair = removed.length === added.length || file.endsWith(SETTINGS_FILE)
+  if (canPair && removed.every((line) => lines.includes(line))) {
+    const kept = lines.flatMap((line) =>
+      removed.includes(line) ? (added[removed.indexOf(line)] ?? []) : line,
+    )
+    const more = added.slice(removed.length).map((line) => `\n${line}`)
+    replaceFile(file, more.length === 0 ? kept.join('\n') : `${kept.join('\n')}${more.join('')}\n`)
     return true
   }
   printStatus(`warning: ${file} was edited, so set these yourself:\n${added.join('\n')}`)
@@ -261,12 +306,27 @@ function copy(names: readonly string[], from: string, to: string): void {
   for (const name of names) replaceFile(join(to, name), read(join(from, name)))
 }
 
-function report(dir: string, { known, named, adopted, changed }: Outcome): void {
+function report(dir: string, { known, named, adopted, changed, removed }: Outcome): void {
   for (const member of named) print(folderOf(dir, member))
+  for (const member of removed) {
+    printStatus(
+      `node ${member.nodeId} is left out: delete ${folderOf(dir, member)} once it is stopped`,
+    )
+  }
+  if (removed.length > 0) {
+    printStatus(
+      `restart Prometheus with ${join(dir, 'prometheus')}, and hand out ${join(dir, CLIENT_FILE)}`,
+    )
+  }
   const existing = [...adopted, ...known.map(({ nodeId }) => nodeId)]
   const added = named.filter(({ nodeId }) => !existing.includes(nodeId))
   const client = join(dir, CLIENT_FILE)
-  const access = ['-b', hostPort(kafkaAddress((known[0] ?? named[0])!)), '--command-config', client]
+  const access = [
+    '-b',
+    hostPort(kafkaAddress((known.find((one) => !removed.includes(one)) ?? named[0])!)),
+    '--command-config',
+    client,
+  ]
   if (named.some(isPod)) {
     printStatus(`${join(dir, 'kubernetes')} has the files for the Secret of the Helm chart`)
     return

@@ -43,10 +43,44 @@ export function parseMembers(texts: readonly string[], known: readonly Member[])
   })
 }
 
-/** Returns all nodes in the order of their IDs. Throws UserError if two share an address. */
+/** Parses a list such as `1,3,4`, of nodes that are among `members`. */
+function parseIds(text: string, members: readonly Member[]): number[] {
+  return text.split(',').map((word) => {
+    const member = members.find(({ nodeId }) => String(nodeId) === word.trim())
+    if (member !== undefined) return member.nodeId
+    throw usage(`'${word}' is none of the nodes ${members.map(({ nodeId }) => nodeId).join(', ')}`)
+  })
+}
+
+/**
+ * Returns the members after a removal or a change of the voters. `odradek node remove` replaces a
+ * voter with another node, so the user must say which one if there is a choice.
+ */
+export function changeMembers(
+  all: readonly Member[],
+  { remove, voters }: { readonly remove?: string; readonly voters?: string },
+): Member[] {
+  const removed = remove === undefined ? [] : parseIds(remove, all)
+  const left = all.filter(({ nodeId }) => !removed.includes(nodeId))
+  if (left.length === 0) throw usage('a cluster needs at least one node')
+  if (voters !== undefined) {
+    const ids = parseIds(voters, left)
+    return left.map((one) => ({ ...one, isVoter: ids.includes(one.nodeId) }))
+  }
+  const voterCount = all.filter(({ isVoter }) => isVoter).length
+  if (left.filter(({ isVoter }) => isVoter).length === voterCount) return left
+  if (left.length <= voterCount) return left.map((one) => ({ ...one, isVoter: true }))
+  throw usage('add --voters with the IDs of the voters that `odradek cluster quorum` lists')
+}
+
+/** Returns all nodes in the order of their IDs. */
 export function mergeMembers(known: readonly Member[], named: readonly Member[]): Member[] {
   const byId = new Map([...known, ...named].map((one) => [one.nodeId, one]))
-  const members = [...byId.values()].sort((a, b) => a.nodeId - b.nodeId)
+  return [...byId.values()].sort((a, b) => a.nodeId - b.nodeId)
+}
+
+/** Throws UserError if two nodes share an address. */
+export function expectOwnAddresses(members: readonly Member[]): void {
   const owners = new Map<string, number>()
   for (const member of members) {
     for (const addressOf of [kafkaAddress, peerAddress, httpAddress]) {
@@ -60,7 +94,6 @@ export function mergeMembers(known: readonly Member[], named: readonly Member[])
       owners.set(address, member.nodeId)
     }
   }
-  return members
 }
 
 function parseMember(text: string): Omit<Member, 'isVoter'> {

@@ -26,7 +26,11 @@ export const RULE_FILES = ['recording.yml', 'alerts.yml'] as const
 
 const votersOf = ({ members }: ClusterPlan) => members.filter(({ isVoter }) => isVoter)
 
-export function serverProperties(plan: ClusterPlan, member: Member): string {
+export function serverProperties(
+  plan: ClusterPlan,
+  member: Member,
+  overrides: Readonly<Record<string, string>> = {},
+): string {
   const kafka = kafkaAddress(member)
   // The advertised host may be that of a NAT or a container's port, which the node cannot bind.
   const bound = ({ host, port }: Address) =>
@@ -55,6 +59,7 @@ export function serverProperties(plan: ClusterPlan, member: Member): string {
       ...(member.isVoter && {
         'sasl.first.users': firstUsers(plan.adminPassword, plan.scraperPassword),
       }),
+      ...overrides,
     },
   )
 }
