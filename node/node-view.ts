@@ -32,7 +32,7 @@ export interface NodeView {
   >
   readonly member: Pick<
     ClusterMember,
-    'settings' | 'authorizer' | 'users' | 'mesh' | 'logEnds' | 'hasController'
+    'settings' | 'authorizer' | 'users' | 'mesh' | 'logEnds' | 'disagreements' | 'hasController'
   >
   readonly partitions: Pick<Partitions, 'image' | 'all' | 'find'>
   readonly groups: Pick<
