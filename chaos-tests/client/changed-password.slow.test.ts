@@ -8,7 +8,7 @@ import { connect, string, topic } from '../../libraries/client/client.ts'
 import { startCluster } from '../../testing/cluster.ts'
 
 describe('a program whose configFile gets a new password', () => {
-  it('keeps running before and after the cluster gets it, and stops at an unknown one', async () => {
+  it('runs before and after the cluster gets it, and stops at an unknown one', async () => {
     const users = { admin: 'a', app: 'old' }
     await using cluster = await startCluster({
       nodes: 1,

@@ -70,7 +70,8 @@ const KAFKA: Readonly<Record<string, string>> = {
   DeleteAcls: 'alter cluster',
   // Read and Write are Odradek's addition, for the settings that define a topic's meaning.
   DescribeConfigs:
-    'describeConfigs cluster, describeConfigs group, describeConfigs topic, read topic, write topic',
+    'describeConfigs cluster, describeConfigs group, describeConfigs topic, ' +
+    'read topic, write topic',
   AlterConfigs: 'alterConfigs cluster, alterConfigs group, alterConfigs topic',
   DescribeLogDirs: 'describe cluster',
   SaslAuthenticate: 'anybody',

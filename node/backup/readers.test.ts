@@ -53,7 +53,8 @@ describe('node/backup/readers', () => {
         assert.ok(verdict(...(reader.split(' from ') as [string])).isAllowed, reader)
       }
     }
-    await fc.assert(fc.property(aclsOf, aclsOf, fc.boolean(), fc.constantFrom('a', 'ab', 'c'), check))
+    const topic = fc.constantFrom('a', 'ab', 'c')
+    await fc.assert(fc.property(aclsOf, aclsOf, fc.boolean(), topic, check))
   })
 
   it('lists everybody if any node admits anonymous clients with every permission', () => {

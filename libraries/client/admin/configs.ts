@@ -20,7 +20,7 @@ export interface ListChange {
   readonly item: string
 }
 
-/** Returns all settings, or `names`, from any node or `nodeId`. Throws KafkaError or ClientError. */
+/** Returns all settings or `names`, of any node or `nodeId`. Throws KafkaError or ClientError. */
 export function readConfigs(
   requests: AdminRequests,
   resource: ConfigResource,

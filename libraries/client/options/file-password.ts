@@ -18,7 +18,7 @@ export class FilePassword {
   }
 
   /**
-   * Runs `attempt` with the last accepted password. The file is read again only if that is rejected,
+   * Runs `attempt` with the last accepted password. The file is read again only after a rejection,
    * so it can get a new password before the cluster does. The previous one is tried last, because
    * the nodes learn of a change at different times. Throws the last rejection.
    */

@@ -102,7 +102,7 @@ export function* settingsDiffer(
   })
   yield {
     ...ofNode('settings-differ', node),
-    title: `Node ${node} differs from other nodes in ${overruled.map(({ name }) => name).join(', ')}`,
+    title: `Node ${node} differs from others in ${overruled.map(({ name }) => name).join(', ')}`,
     evidence: sentences.join(' '),
     action: 'Give every broker the same value in its file, and restart those that you change.',
   }
