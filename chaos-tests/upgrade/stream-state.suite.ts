@@ -122,6 +122,10 @@ describe('chaos-tests/upgrade: stream state', function () {
     await run('shop-eu', 'counts')
     await runCommand(['streams', 'reset', 'shop', '--yes', '-b', `${cluster.brokers}`])
     const left = (await client.admin.listTopics()).filter((name) => name.startsWith('shop-'))
-    assert.deepEqual(left, ['shop-eu-__topology-changelog', 'shop-eu-counts-changelog'])
+    assert.deepEqual(left, [
+      'shop-eu-__offsets-changelog',
+      'shop-eu-__topology-changelog',
+      'shop-eu-counts-changelog',
+    ])
   })
 })
