@@ -9,10 +9,11 @@
  *   npm run chaos:cluster -- --help
  */
 
-import { spawn, spawnSync } from 'node:child_process'
+import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { copyFileSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { stackOf } from '../../base/errors.ts'
+import { shareCompileCache } from '../../base/testing/build.ts'
 import { checkedArgs, exitWithUsage, POSITIVE, whole } from '../../base/testing/flags.ts'
 import { printUnchecked } from '../../base/testing/unchecked.ts'
 import type { ServerProcess } from '../../tools/rig/processes.ts'
@@ -277,7 +278,14 @@ interface Played {
   readonly faults: number
 }
 
+/** The nodes run from their sources, and one that is killed writes no compile cache. */
+function fillCompileCache(): void {
+  shareCompileCache()
+  execFileSync(process.execPath, [join(import.meta.dirname, '../../cli/server/node-process.ts')])
+}
+
 async function play(flags: Flags): Promise<Played> {
+  fillCompileCache()
   const group = await ServerGroup.prepare({
     count: flags.nodes,
     peer: 'odradek',

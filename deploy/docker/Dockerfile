@@ -11,7 +11,7 @@ RUN npm ci --ignore-scripts
 COPY . .
 # Build with the same V8 flag as the entry point, because V8 accepts a code cache only under the
 # flags that created it.
-RUN NODE_OPTIONS=--max-semi-space-size=16 npm run build \
+RUN NODE_OPTIONS=--max-semi-space-size=16 npm run build -- --product \
  && npm prune --omit=dev --ignore-scripts
 
 FROM ${RUNTIME}

@@ -3,25 +3,17 @@
  * changed. It does not check types. With `--product`, it leaves out the declarations.
  */
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { lockFile } from '../../base/real/lock.ts'
 import { productSources, ROOT } from '../test/files.ts'
 import { ifOutdated } from './up-to-date.ts'
 
 const DIST = join(ROOT, 'dist')
-const LOCK_RETRY_MS = 200
 /** The package has the declarations of these folders. */
 const DECLARED = /^(base|libraries|testing)\//
 
 // The compiled modules of an earlier checkout would look current.
 if (existsSync(join(DIST, '.tsbuildinfo'))) rmSync(DIST, { recursive: true })
-mkdirSync(DIST, { recursive: true })
-// Tests that run concurrently may each ask for a build.
-let lock = lockFile(join(DIST, '.lock'))
-for (; lock === undefined; lock = lockFile(join(DIST, '.lock'))) await sleep(LOCK_RETRY_MS)
-process.once('exit', () => lock.release())
 
 const sources = productSources()
 const tools = ['tools/release/!(*.test).ts', 'package.json', 'node_modules/.package-lock.json']
@@ -45,5 +37,7 @@ if (!process.argv.includes('--product')) {
 }
 if (existsSync(join(ROOT, '.git'))) {
   const { status, stdout } = spawnSync('git', ['rev-parse', '--short=12', 'HEAD'], { cwd: ROOT })
-  if (status === 0) writeFileSync(join(DIST, 'node/revision'), stdout)
+  const file = join(DIST, 'node/revision')
+  if (status === 0 && !(existsSync(file) && readFileSync(file).equals(stdout)))
+    writeFileSync(file, stdout)
 }

@@ -17,6 +17,7 @@ describe('tools/release/up-to-date', () => {
       await sleep(TICK_MS)
       await ifOutdated(root.path, 'dist/stamp', ['one.ts'], ['*.css'], async () => {
         hasRun = true
+        await sleep(TICK_MS)
         step()
       })
       return hasRun
@@ -33,6 +34,8 @@ describe('tools/release/up-to-date', () => {
       change()
       assert.deepEqual([await runs(), await runs()], [true, false], name)
     }
+    changes.edit()
+    assert.deepEqual((await Promise.all([runs(), runs()])).sort(), [false, true], 'concurrently')
     changes.edit()
     await assert.rejects(runs(() => assert.fail('a syntax error')))
     assert.equal(await runs(changes.edit), true, 'after a failure')

@@ -1,10 +1,23 @@
 /** Skips a step of the build if nothing that it reads has changed. */
-import { globSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  globSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { dirname, join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { lockFile } from '../../base/real/lock.ts'
+
+const LOCK_RETRY_MS = 200
 
 /**
  * Runs `step` unless it has already succeeded with the same `files`, the same matches of `patterns`
- * and the same Node.js, which the file `stamp` records. All paths are relative to `root`.
+ * and the same Node.js, which the file `stamp` records. All paths are relative to `root`. It
+ * writes nothing otherwise, because the deployment checks mount the repository read-only.
  */
 export async function ifOutdated(
   root: string,
@@ -19,9 +32,21 @@ export async function ifOutdated(
   )
   const state = [process.version, process.platform, process.arch, ...lines].join('\n')
   const path = join(root, stamp)
+  const isCurrent = () => existsSync(path) && readFileSync(path, 'utf8') === state
+  if (isCurrent()) return
   mkdirSync(dirname(path), { recursive: true })
-  if (readFileSync(path, { encoding: 'utf8', flag: 'a+' }) === state) return
-  rmSync(path)
+  using _lock = await lock(`${path}.lock`)
+  if (isCurrent()) return
+  rmSync(path, { force: true })
   await step()
   writeFileSync(path, state)
+}
+
+/** Tests that run concurrently may each ask for a build. */
+async function lock(path: string): Promise<Disposable> {
+  for (;;) {
+    const held = lockFile(path)
+    if (held !== undefined) return { [Symbol.dispose]: () => held.release() }
+    await sleep(LOCK_RETRY_MS)
+  }
 }
