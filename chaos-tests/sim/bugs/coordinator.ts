@@ -76,7 +76,7 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     file: 'kafka/coordinator/shard.ts',
     mutation: replaceWith('$& for (const one of batch.waiting.splice(0)) one.settle(0);'),
     faults: ['isolate'],
-    test: 'kafka/coordinator/runtime.test.ts',
+    test: 'kafka/coordinator/shard.test.ts',
   },
   {
     id: 'load-skips-last-commit',
@@ -84,7 +84,7 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     file: 'kafka/coordinator/load.ts',
     mutation: rewrite('= @', '= Math.max(log.logStartOffset, $1 - 1)'),
     faults: ['kill', 'restart', 'client-crash'],
-    test: 'kafka/coordinator/runtime.test.ts',
+    test: 'kafka/coordinator/shard.test.ts',
   },
   {
     id: 'expiry-by-local-clock',

@@ -29,7 +29,7 @@ export const METADATA_BUGS: readonly Bug[] = [
     mutation: value('true'),
     faults: POWER,
     nodes: 1,
-    test: 'raft/voting.test.ts',
+    test: 'raft/election.test.ts',
   },
   {
     id: 'ack-volatile-metadata',
@@ -166,7 +166,7 @@ export const METADATA_BUGS: readonly Bug[] = [
     file: 'raft/core.ts',
     mutation: never,
     faults: POWER,
-    test: 'raft/voting.test.ts',
+    test: 'raft/election.test.ts',
   },
   {
     id: 'ignore-leader-lease',

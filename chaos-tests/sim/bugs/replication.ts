@@ -41,7 +41,7 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     file: 'replication/leader/leader.ts',
     mutation: never,
     faults: FAILOVER,
-    test: 'replication/leader/leader.test.ts',
+    test: 'replication/replication.test.ts',
   },
   {
     id: 'read-uncommitted-tail',
