@@ -6,8 +6,7 @@
  * bug, and `--plans` checks only the stored plans.
  *
  * A plan's seed decides the order of events, and any change to the product can alter that order.
- * `--store` tries up to `--seeds` other seeds for each plan that misses its bug, and stores the one
- * that catches it. For a bug that has neither a test nor a plan, it stores a new plan.
+ * `--reseed` tries up to `--seeds` seeds for each plan, and stores the first that catches its bug.
  */
 
 import { spawnSync } from 'node:child_process'
@@ -18,24 +17,20 @@ import { checkedArgs, exitWithUsage, whole } from '../../base/testing/flags.ts'
 import { BUGS } from './bugs.ts'
 import type { Bug } from './mutations.ts'
 import type { Plan } from './runner/plan.ts'
-import { planOfSeed } from './runner/run-seed.ts'
 import { SimThread } from './runner/threads.ts'
-import { storedPlans, storePlan } from './stored-plans.ts'
+import { storedPlans, storeSeed } from './stored-plans.ts'
 
 const ROOT = join(import.meta.dirname, '../../')
 const PLANT = `--import=${import.meta.resolve('./plant.ts')}`
-/** The liveness phase is short, because the bugs cause violations while faults are injected. */
-const LENGTH = { safetyMs: 8000, livenessMs: 2000 }
 
 const { values } = checkedArgs(
-  { seeds: whole(1), from: whole(0), shard: whole(1), shards: whole(1) },
+  { seeds: whole(1), shard: whole(1), shards: whole(1) },
   {
     options: {
       seeds: { type: 'string', default: '200' },
-      from: { type: 'string', default: '1' },
       bug: { type: 'string', default: '' },
       plans: { type: 'boolean', default: false },
-      store: { type: 'boolean', default: false },
+      reseed: { type: 'boolean', default: false },
       shard: { type: 'string', default: '1' },
       shards: { type: 'string', default: '1' },
     },
@@ -50,8 +45,8 @@ interface Row {
 const missed = (text: string): Row => ({ isCaught: false, text })
 const environmentOf = ({ id }: Bug) => ({ ...process.env, PLANTED_BUG: id })
 
-function* seedsFrom(from: number, count: number, planOf: (seed: number) => Plan): Generator<Plan> {
-  for (let seed = from; seed < from + count; seed++) yield planOf(seed)
+function* withSeeds(plan: Plan, count: number): Generator<Plan> {
+  for (let seed = plan.seed; seed < plan.seed + count; seed++) yield { ...plan, seed }
 }
 
 /** Finds a plan that fails with the bug and passes on `original`, which runs the unchanged code. */
@@ -96,27 +91,19 @@ function testRow(bug: Bug, test: string): Row {
   return { isCaught: true, text: `${test}: ${title || 'the process crashes'}` }
 }
 
-async function planRow(bug: Bug, original: SimThread, name: string, stored?: Plan): Promise<Row> {
-  const { nodes = 3, faults } = bug
-  const options = { nodes, ...LENGTH, ...(faults && { faults }) }
-  const planOf = (seed: number): Plan =>
-    stored ? { ...stored, seed } : { ...planOfSeed(seed, options), isCoreOnly: false }
-  const count = values.store ? Number(values.seeds) : 1
-  const from = stored?.seed ?? Number(values.from)
-  const finding = await find(bug, original, seedsFrom(from, count, planOf))
-  if (finding === undefined) return missed(`${name} passes${values.store ? '' : '; try --store'}`)
-  if (finding.plan.seed !== stored?.seed) storePlan(name, { bug: bug.id, ...finding.plan })
-  return { isCaught: true, text: `${name}: \`${finding.checker}\`` }
+async function planRow(bug: Bug, original: SimThread, name: string, plan: Plan): Promise<Row> {
+  const count = values.reseed ? Number(values.seeds) : 1
+  const finding = await find(bug, original, withSeeds(plan, count))
+  if (finding === undefined) return missed(`${name} passes${values.reseed ? '' : '; try --reseed'}`)
+  if (finding.plan.seed !== plan.seed) storeSeed(name, finding.plan.seed)
+  return { isCaught: true, text: `${name}: ${finding.checker}` }
 }
 
 async function* rowsOf(bug: Bug, original: SimThread): AsyncGenerator<Row> {
-  const plans = [...storedPlans()].filter(([, plan]) => plan.bug === bug.id)
-  for (const [name, plan] of plans) yield await planRow(bug, original, name, plan)
-  if (bug.test !== undefined) {
-    if (!values.plans) yield testRow(bug, bug.test)
-  } else if (plans.length === 0) {
-    yield values.store ? await planRow(bug, original, `${bug.id}.json`) : missed('try --store')
+  for (const [name, plan] of storedPlans()) {
+    if (plan.bug === bug.id) yield await planRow(bug, original, name, plan)
   }
+  if (bug.test !== undefined && !values.plans) yield testRow(bug, bug.test)
 }
 
 const parts = values.bug.split(',')

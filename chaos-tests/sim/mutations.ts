@@ -3,7 +3,6 @@
  * the statement to change, and a mutation describes only the shape of the change. Renaming a
  * variable or moving the statement within its file therefore does not affect it.
  */
-import type { FaultName } from './runner/plan.ts'
 
 /** Changes one statement, given with a semicolon. Returns undefined if it has another shape. */
 export type Mutation = (statement: string) => string | undefined
@@ -17,11 +16,7 @@ export interface Bug {
   readonly mutation: Mutation
   /** Another module that defines names which the mutation uses. */
   readonly namesFrom?: string
-  /** The faults of the plans that `mutate.ts --store` tries, if the bug has no test or plan. */
-  readonly faults?: readonly FaultName[]
-  /** The cluster size that exposes the bug. Defaults to three. */
-  readonly nodes?: number
-  /** A test, relative to the repository's root, that must fail. */
+  /** The path of a test that must fail. Omit it if a stored plan does. */
   readonly test?: string
 }
 

@@ -18,7 +18,8 @@ export function storedPlans(): Map<string, StoredPlan> {
   return new Map(readdirSync(FOLDER).map((name) => [name, read(name)]))
 }
 
-export function storePlan(name: string, plan: StoredPlan): void {
+/** Changes only the line with the seed, so that the file stays formatted. */
+export function storeSeed(name: string, seed: number): void {
   const file = new URL(name, FOLDER)
-  writeFileSync(file, `${JSON.stringify(plan, null, 2)}\n`)
+  writeFileSync(file, readFileSync(file, 'utf8').replace(/"seed": \d+/, `"seed": ${seed}`))
 }

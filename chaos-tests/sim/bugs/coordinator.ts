@@ -1,6 +1,6 @@
 /** The deliberate bugs of groups, transactions and the schema registry. */
 import { always, type Bug, never, omit, replaceWith, rewrite, value } from '../mutations.ts'
-import { BACKUP, CLOCKS, FAILOVER } from './detectors.ts'
+import { BACKUP, CLOCKS } from './detectors.ts'
 
 const SHARE_GROUPS = 'chaos-tests/sim/share/simulation.suite.ts'
 
@@ -52,7 +52,6 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     name: 'a group generation is used twice',
     file: 'kafka/coordinator/group/classic-group.ts',
     mutation: rewrite('@++', '$1 = Math.max($1, 1)'),
-    faults: ['client-crash', 'client-pause', 'reset'],
     test: 'kafka/coordinator/group/membership.test.ts',
   },
   {
@@ -60,7 +59,6 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     name: 'a member of an earlier generation may commit offsets',
     file: 'kafka/coordinator/group/membership.ts',
     mutation: rewrite('const @ = @(@, @)', 'if (!$3.members.has($4.memberId)) return NONE; $&'),
-    faults: ['client-pause'],
     test: 'kafka/coordinator/group/offsets.test.ts',
   },
   {
@@ -75,7 +73,6 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     name: 'an offset commit is acknowledged before it is replicated',
     file: 'kafka/coordinator/shard.ts',
     mutation: replaceWith('$& for (const one of batch.waiting.splice(0)) one.settle(0);'),
-    faults: ['isolate'],
     test: 'kafka/coordinator/shard.test.ts',
   },
   {
@@ -83,7 +80,6 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     name: 'a new coordinator does not load the newest commit',
     file: 'kafka/coordinator/load.ts',
     mutation: rewrite('= @', '= Math.max(log.logStartOffset, $1 - 1)'),
-    faults: ['kill', 'restart', 'client-crash'],
     test: 'kafka/coordinator/shard.test.ts',
   },
   {
@@ -99,7 +95,6 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     name: 'consumers are not told which transactions were aborted',
     file: 'kafka/server/fetch/fetch-response.ts',
     mutation: value('[]'),
-    faults: FAILOVER,
     test: 'kafka/server/fetch/fetch.slow.test.ts',
   },
   {
@@ -107,7 +102,6 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     name: 'a late EndTxn ends the next transaction',
     file: 'kafka/coordinator/late-requests.ts',
     mutation: rewrite('@ < @', 'false'),
-    faults: FAILOVER,
     test: 'kafka/coordinator/late-requests.test.ts',
   },
   {
@@ -122,7 +116,6 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     name: 'a late marker ends the next transaction',
     file: 'node/coordination/transaction-calls.ts',
     mutation: never,
-    faults: FAILOVER,
     test: 'node/coordination/transaction-calls.test.ts',
   },
   {
@@ -137,7 +130,6 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     name: 'InitProducerId forgets the open transaction of the previous producer',
     file: 'kafka/coordinator/transaction/transactions.ts',
     mutation: omit,
-    faults: FAILOVER,
     test: 'kafka/coordinator/transaction/transaction-coordinator.test.ts',
   },
   {
@@ -145,7 +137,6 @@ export const COORDINATOR_BUGS: readonly Bug[] = [
     name: 'a fenced producer ends the transaction of its successor',
     file: 'kafka/coordinator/transaction/transactions.ts',
     mutation: rewrite('@ !== @ || ', ''),
-    faults: FAILOVER,
     test: 'kafka/coordinator/transaction/transaction-coordinator.test.ts',
   },
 ]

@@ -1,6 +1,6 @@
 /** The deliberate bugs of Raft and the controller. */
 import { always, type Bug, never, rewrite, value } from '../mutations.ts'
-import { CORRUPTION, DIRECTORIES, DISKS, FAILOVER, POWER } from './detectors.ts'
+import { CORRUPTION, DIRECTORIES, DISKS } from './detectors.ts'
 
 const RECOVERY = 'chaos-tests/sim/scenarios/recovery.slow.test.ts'
 const MODEL = 'kafka/metadata/controller/controller-model.test.ts'
@@ -11,7 +11,6 @@ export const METADATA_BUGS: readonly Bug[] = [
     name: 'a voter votes twice in one term',
     file: 'raft/election.ts',
     mutation: never,
-    faults: ['isolate', 'cut', 'split', 'kill-all', 'loss'],
     test: 'raft/election.test.ts',
   },
   {
@@ -19,7 +18,6 @@ export const METADATA_BUGS: readonly Bug[] = [
     name: 'a voter votes for a shorter log',
     file: 'raft/election.ts',
     mutation: never,
-    faults: FAILOVER,
     test: 'raft/election.test.ts',
   },
   {
@@ -27,8 +25,6 @@ export const METADATA_BUGS: readonly Bug[] = [
     name: 'a vote counts before it is durable',
     file: 'raft/election.ts',
     mutation: value('true'),
-    faults: POWER,
-    nodes: 1,
     test: 'raft/election.test.ts',
   },
   {
@@ -36,7 +32,6 @@ export const METADATA_BUGS: readonly Bug[] = [
     name: 'metadata is acknowledged before it is durable',
     file: 'raft/follower.ts',
     mutation: rewrite('Math.min(@, @)', 'Math.min($1, log.endOffset)'),
-    faults: POWER,
     test: 'raft/replication.test.ts',
   },
   {
@@ -44,7 +39,6 @@ export const METADATA_BUGS: readonly Bug[] = [
     name: 'a Raft follower keeps entries that conflict with its leader',
     file: 'raft/entries.ts',
     mutation: rewrite(' && @(@) === @', ''),
-    faults: ['isolate', 'split'],
     test: 'raft/entries.test.ts',
   },
   {
@@ -80,7 +74,6 @@ export const METADATA_BUGS: readonly Bug[] = [
     name: 'any live replica may be elected',
     file: 'kafka/metadata/partitions/partition-change.ts',
     mutation: never,
-    faults: ['kill', 'kill-all', 'power-loss', 'isolate'],
     test: 'kafka/metadata/partitions/partition-change.test.ts',
   },
   {
@@ -158,14 +151,12 @@ export const METADATA_BUGS: readonly Bug[] = [
     name: 'a replica with an empty disk stays in the ISR',
     file: 'kafka/metadata/brokers/broker-registrations.ts',
     mutation: rewrite('return { @: @, @ }', 'return undefined'),
-    faults: ['wipe'],
   },
   {
     id: 'send-before-vote-durable',
     name: 'Raft messages are sent before the vote is durable',
     file: 'raft/core.ts',
     mutation: never,
-    faults: POWER,
     test: 'raft/election.test.ts',
   },
   {
@@ -180,7 +171,6 @@ export const METADATA_BUGS: readonly Bug[] = [
     name: 'one vote is a majority',
     file: 'raft/quorum.ts',
     mutation: rewrite('@ >= @', '$1 >= 1'),
-    faults: ['isolate', 'split', 'cut'],
     test: 'raft/quorum.test.ts',
   },
   {

@@ -1,6 +1,6 @@
 /** The deliberate bugs of replication and of the nodes that host the replicas. */
 import { always, type Bug, never, omit, replaceWith, rewrite, value } from '../mutations.ts'
-import { CLOCKS, DIRECTORIES, FAILOVER, POWER, TIER, TOMBSTONES } from './detectors.ts'
+import { CLOCKS, DIRECTORIES, TIER, TOMBSTONES } from './detectors.ts'
 
 const OBJECTION = 'replication/follower/objection.test.ts'
 
@@ -17,7 +17,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     name: 'records are acknowledged before they are fsynced',
     file: 'replication/partition.ts',
     mutation: rewrite("@ === 'group' ? @ : @", '$3'),
-    faults: POWER,
     test: 'replication/replication.test.ts',
   },
   {
@@ -25,14 +24,12 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     name: 'the high watermark does not wait for the followers',
     file: 'replication/leader/leader.ts',
     mutation: never,
-    faults: FAILOVER,
   },
   {
     id: 'skip-epoch-check',
     name: 'a follower is admitted without comparing leader epochs',
     file: 'replication/leader/admission.ts',
     mutation: never,
-    faults: FAILOVER,
     test: 'replication/follower/divergence.test.ts',
   },
   {
@@ -40,7 +37,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     name: 'the high watermark advances below min.insync.replicas',
     file: 'replication/leader/leader.ts',
     mutation: never,
-    faults: FAILOVER,
     test: 'replication/replication.test.ts',
   },
   {
@@ -48,21 +44,18 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     name: 'consumers read past the high watermark',
     file: 'replication/reads.ts',
     mutation: value('log.logEndOffset'),
-    faults: FAILOVER,
   },
   {
     id: 'lease-never-expires',
     name: 'an isolated leader serves forever',
     file: 'replication/leader/lease.ts',
     mutation: value('true'),
-    faults: ['isolate', 'pause', 'isolate-one-way'],
   },
   {
     id: 'early-isr-join',
     name: 'a follower joins the ISR before it has caught up',
     file: 'replication/leader/leader.ts',
     mutation: rewrite('@ >= @ &&', ''),
-    faults: ['isolate', 'bandwidth', 'slow-links'],
     test: 'replication/leader/leader.test.ts',
   },
   {
@@ -85,7 +78,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     name: 'a new leader exposes its uncommitted records',
     file: 'replication/partition.ts',
     mutation: replaceWith('this.watermark.raise(this.log.logEndOffset);'),
-    faults: FAILOVER,
     test: 'replication/replication.test.ts',
   },
   {
@@ -93,7 +85,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     name: 'acks=all does not wait for the followers',
     file: 'replication/writes.ts',
     mutation: value('true'),
-    faults: FAILOVER,
   },
   {
     id: 'delete-moved-log',
@@ -128,7 +119,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     name: 'a replica stops counting before its removal from the ISR is committed',
     file: 'replication/leader/isr.ts',
     mutation: rewrite('@.includes(@) || @?.includes(@) === true', '($3 ?? $1).includes($2)'),
-    faults: ['cut', 'cut-one-way'],
     test: 'replication/leader/isr.test.ts',
   },
   {
@@ -164,8 +154,7 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     name: 'a timer outlives its node',
     file: 'node/replicas/partitions.ts',
     mutation: omit,
-    faults: ['restart'],
-    test: 'node/replicas/partitions.test.ts',
+    test: 'chaos-tests/sim/seeds.test.ts',
   },
   {
     id: 'truncate-without-objection',

@@ -1,6 +1,6 @@
 /** The deliberate bugs of logs, the tier and backups. */
 import { always, type Bug, never, omit, replaceWith, rewrite, value } from '../mutations.ts'
-import { BACKUP, CORRUPTION, DISKS, FAILOVER, POWER, TIER, TOMBSTONES } from './detectors.ts'
+import { BACKUP, CORRUPTION, DISKS, TIER, TOMBSTONES } from './detectors.ts'
 
 const JOURNAL = 'storage/log/journal/journal.test.ts'
 const OPERATOR = 'storage/log/store/operator-acts.slow.test.ts'
@@ -58,15 +58,12 @@ export const STORAGE_BUGS: readonly Bug[] = [
       'const @ = @ ? @(@) : undefined',
       'if ($2) return true; const $1 = undefined',
     ),
-    faults: ['reset', 'reset-all', 'cut-client', 'kill'],
   },
   {
     id: 'forget-failed-fsync',
     name: 'a failed fsync is forgotten after a restart',
     file: 'storage/log/state/failed-sync.ts',
     mutation: never,
-    faults: ['sync-error', 'power-loss-all', 'kill-all'],
-    nodes: 1,
     test: 'storage/log/state/failed-sync.test.ts',
   },
   {
@@ -88,7 +85,6 @@ export const STORAGE_BUGS: readonly Bug[] = [
     name: 'the directory is not fsynced after a segment is created',
     file: 'storage/log/write/syncer.ts',
     mutation: never,
-    faults: POWER,
     test: 'storage/log/write/syncer.test.ts',
   },
   {
@@ -96,7 +92,6 @@ export const STORAGE_BUGS: readonly Bug[] = [
     name: 'a log ends at its recovery point after a crash, and offsets are reused',
     file: 'storage/log/recovery/recovery-scan.ts',
     mutation: value('recoveryPoint'),
-    faults: POWER,
     test: 'storage/log/partition-log.test.ts',
   },
   {
@@ -104,14 +99,12 @@ export const STORAGE_BUGS: readonly Bug[] = [
     name: 'recovery forgets producer sequences',
     file: 'storage/log/recovery/recovery-scan.ts',
     mutation: value('undefined'),
-    faults: ['kill', 'kill-all', 'reset', 'reset-all'],
   },
   {
     id: 'forget-epochs',
     name: 'recovery forgets leader epochs',
     file: 'storage/log/recovery/recovery-scan.ts',
     mutation: omit,
-    faults: FAILOVER,
     test: 'storage/log/partition-log.test.ts',
   },
   {
@@ -119,14 +112,12 @@ export const STORAGE_BUGS: readonly Bug[] = [
     name: 'corrupt records are served',
     file: 'storage/log/read/reader.ts',
     mutation: value('false'),
-    faults: ['flip', 'client-crash'],
   },
   {
     id: 'compact-newest-record',
     name: 'compaction removes the newest record of a key',
     file: 'storage/log/compaction/key-map.ts',
     mutation: rewrite('Math.min', 'Math.max'),
-    faults: ['kill'],
     test: 'storage/log/compaction/key-map.test.ts',
   },
   {
@@ -134,7 +125,6 @@ export const STORAGE_BUGS: readonly Bug[] = [
     name: 'compaction removes a tombstone on its first pass',
     file: 'storage/log/compaction/batch-cleaner.ts',
     mutation: never,
-    faults: ['kill'],
     test: 'storage/log/compaction/cleaner.test.ts',
   },
   {
@@ -177,7 +167,6 @@ export const STORAGE_BUGS: readonly Bug[] = [
     name: 'a gap in producer sequences is accepted',
     file: 'storage/log/producers/producer-state.ts',
     mutation: never,
-    faults: ['reset', 'reset-all', 'late-replay'],
     test: 'storage/log/producers/producer-state.slow.test.ts',
   },
   {
@@ -241,14 +230,12 @@ export const STORAGE_BUGS: readonly Bug[] = [
     name: 'the journal is not fsynced',
     file: 'storage/log/journal/generation.ts',
     mutation: never,
-    faults: POWER,
   },
   {
     id: 'ack-before-journal',
     name: 'records are acknowledged before their journal frame is durable',
     file: 'storage/log/journal/journal.ts',
     mutation: replaceWith('committing.catch(() => {});'),
-    faults: POWER,
     test: 'storage/log/journal/commit.test.ts',
   },
   {
