@@ -37,7 +37,13 @@ export interface NodeView {
   readonly partitions: Pick<Partitions, 'image' | 'all' | 'find'>
   readonly groups: Pick<
     GroupCoordinator,
-    'groupSnapshot' | 'monitoredSnapshot' | 'isSubscribedTo' | 'stats' | 'phase' | 'share'
+    | 'skipped'
+    | 'groupSnapshot'
+    | 'monitoredSnapshot'
+    | 'isSubscribedTo'
+    | 'stats'
+    | 'phase'
+    | 'share'
   >
   readonly transactions: Pick<TransactionCoordinator, 'unfinished' | 'phase'>
   readonly clientState: Pick<ClientState, 'usage' | 'mainSource' | 'idleProducers'>

@@ -127,6 +127,7 @@ import { joinError, syncError } from './rebalance.ts'
 import { RebalanceHistory } from './rebalance-history.ts'
 import { type GroupRecord, groupRecords, OFFSETS_TOPIC } from './records.ts'
 import { ShareGroups, type ShareGroupsDeps } from './share/share-groups.ts'
+import { SkippedRecords } from './skipped-records.ts'
 import { UnusedGroups } from './unused-groups.ts'
 
 export interface GroupCoordinatorDeps {
@@ -168,6 +169,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   readonly probe = new CoordinatorProbe()
   readonly lateRequests: LateRequestGuard
   readonly share: ShareGroups
+  readonly skipped: SkippedRecords
   readonly #clock: Clock
   readonly #options: GroupOptions
   readonly #stateTopic: CoordinatorTopic
@@ -186,6 +188,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     this.#stateTopic = deps.stateTopic
     this.#admit = deps.admit
     this.#logStartOffsets = deps.logStartOffsets
+    this.skipped = new SkippedRecords(deps.logger)
     this.#emptyOffsets = deps.emptyOffsets
     this.lateRequests = new LateRequestGuard(clock)
     const shardOf = (groupId: string) => this.#shardOf(groupId)
@@ -539,7 +542,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     const shard = this.#shardOf(groupId)
     if (shard === undefined) return reject(NOT_COORDINATOR)
     let fetch: OffsetFetch | undefined
-    let movesStored = false
+    let [movesStored, hasMembers] = [false, false]
     const fetched = await shard.read((groups) => {
       const error = groups.checkOffsetFetch(groupId, group.memberId, group.memberEpoch)
       if (error !== NONE) return reject(error)
@@ -559,12 +562,15 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       }
       fetch = new OffsetFetch(groups.cluster, isUnstable, isAdded)
       movesStored = mayReset && groups.cluster.groupSetting(groupId, EXPIRED_RESET) === 'earliest'
+      hasMembers = (groups.get(groupId)?.members.size ?? 0) > 0
       const result = fetch.read(group, groups.committed(groupId))
       // The response does not wait for the leaders of these partitions.
       if (missing.length > 0) void groups.starts.measure(groupId, missing, this.#emptyOffsets)
       return result
     }, reject)
-    await fetch?.skipDeletedRecords(this.#logStartOffsets, movesStored)
+    const skips = await fetch?.skipDeletedRecords(this.#logStartOffsets, movesStored)
+    // A lag exporter also asks for the offsets of groups that have been retired.
+    if (skips !== undefined && hasMembers) this.skipped.add(groupId, skips)
     return fetched
   }
 

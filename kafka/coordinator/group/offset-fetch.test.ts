@@ -52,6 +52,7 @@ describe('kafka/coordinator/group/offset-fetch', () => {
         const raised = { ...before, committedOffset: logStartOffset, committedLeaderEpoch: -1 }
         assert.deepEqual(await fetch(asker), isRaised ? raised : before)
         assert.equal((await fetch('tool')).committedOffset, stored)
+        assert.deepEqual(w.coordinator.skipped.take('group'), [], 'the group has no members')
       }),
     )
   })

@@ -12,6 +12,7 @@ import type {
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import type { GroupPositions, Position } from './added-partitions.ts'
 import { hasStaleTopicId } from './offsets.ts'
+import type { Skip } from './skipped-records.ts'
 
 export type FetchedGroup = NonNullable<OffsetFetchResponse['groups']>[number]
 type FetchedTopic = FetchedGroup['topics'][number]
@@ -79,21 +80,28 @@ export class OffsetFetch {
   /**
    * Raises the derived offsets in the response to the log start offsets, and with `movesStored` the
    * committed ones too. A consumer that fetched below them would apply `auto.offset.reset`, and
-   * could skip the records that remain.
+   * could skip the records that remain. Returns the committed offsets that it has raised.
    */
-  async skipDeletedRecords(logStartOffsets: LogStartOffsets, movesStored: boolean): Promise<void> {
+  async skipDeletedRecords(
+    logStartOffsets: LogStartOffsets,
+    movesStored: boolean,
+  ): Promise<Skip[]> {
     // KafkaJS commits negative offsets, which stand for the beginning and the end.
     const movable = this.#found.filter(
       ({ isDerived, result }) => isDerived || (movesStored && result.committedOffset >= 0),
     )
-    if (movable.length === 0) return
+    if (movable.length === 0) return []
+    const skips: Skip[] = []
     const offsets = await logStartOffsets(movable)
-    for (const [at, { result }] of movable.entries()) {
-      if (offsets[at]! <= result.committedOffset) continue
-      result.committedOffset = offsets[at]!
+    for (const [at, { topic, partition, isDerived, result }] of movable.entries()) {
+      const [offset, startOffset] = [result.committedOffset, offsets[at]!]
+      if (startOffset <= offset) continue
+      if (!isDerived) skips.push({ topic, partition, offset, startOffset })
+      result.committedOffset = startOffset
       // The consumer would take an offset past the end of its epoch for a truncation.
       result.committedLeaderEpoch = -1
     }
+    return skips
   }
 
   #all(offsets: GroupPositions): FetchedTopic[] {

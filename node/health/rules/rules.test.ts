@@ -30,6 +30,18 @@ describe('node/health/rules', () => {
     }
   })
 
+  it('counts skipped records once, whether or not a sample has seen the gap', () => {
+    const place = { topic: 't', partition: 0, startOffset: 50, endOffset: 90 }
+    for (const wasSeen of [false, true]) {
+      const deleted = new DeletedRecords()
+      if (wasSeen) deleted.update('g', [{ ...place, offset: 10, lag: 40 }], 0)
+      const resumed = [{ ...place, offset: 90, lag: 0 }]
+      deleted.update('g', resumed, 1, [{ ...place, offset: 10 }])
+      const counts = deleted.update('g', resumed, 2).map(({ count }) => count)
+      assert.deepEqual(counts, [40])
+    }
+  })
+
   it('reports TLS handshakes that keep failing, but not one burst', () => {
     const examine = (countAt: (minute: number) => number) =>
       [...failingHandshakes(1, seriesOf(2, countAt), { remote: 'a:1', reason: '' })].map(

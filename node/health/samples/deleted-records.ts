@@ -1,5 +1,6 @@
 /** Counts the records of one group that the log start offset has overtaken. */
 
+import type { Skip } from '../../../kafka/coordinator/group/skipped-records.ts'
 import type { RecentCount } from './recent-counts.ts'
 import { RecentCounts } from './recent-counts.ts'
 
@@ -30,12 +31,22 @@ export class DeletedRecords {
   readonly #recent = new RecentCounts()
   #marks = new Map<string, Mark>()
 
-  update(group: string, readings: readonly Reading[], atMs: number): Deletion[] {
+  /** `skips` are the offsets that the group had before it continued at the log start offset. */
+  update(
+    group: string,
+    present: readonly Reading[],
+    atMs: number,
+    skips: readonly Skip[] = [],
+  ): Deletion[] {
+    const readings = new Map(
+      [...present, ...skips.map((one) => ({ ...one, lag: 1, endOffset: one.startOffset }))].map(
+        (one) => [`${one.topic}/${one.partition}`, one],
+      ),
+    )
     const known = this.#marks
     this.#marks = new Map()
     const overtaken: { topic: string; partition: number }[] = []
-    for (const { topic, partition, offset, lag, startOffset, endOffset } of readings) {
-      const key = `${topic}/${partition}`
+    for (const [key, { topic, partition, offset, lag, startOffset, endOffset }] of readings) {
       const before = known.get(key)
       if (Number.isNaN(lag)) {
         if (before !== undefined) this.#marks.set(key, before)

@@ -8,6 +8,7 @@ import { VERIFY_PREFIX } from '../../../base/wire/topic-names.ts'
 import { MAX_WAIT, MAX_WAIT_DEFAULT_MS } from '../../../kafka/config/group-settings.ts'
 import { groupSettingValue } from '../../../kafka/config/group-values.ts'
 import type { GroupSnapshot, RebalanceEntry } from '../../../kafka/coordinator/group/group-reads.ts'
+import type { Skip } from '../../../kafka/coordinator/group/skipped-records.ts'
 import { overridesOf, RESOURCE } from '../../../kafka/metadata/image/image.ts'
 import type { NodeView } from '../../node-view.ts'
 import type { EventLog } from '../../timeline/event-log.ts'
@@ -70,6 +71,7 @@ interface Allowance {
 interface Sample {
   readonly group: GroupSnapshot
   readonly offsets: readonly Measured[]
+  readonly skips: readonly Skip[]
   readonly atMs: number
   readonly wallMs: number
   allowanceOf(topic: string): Allowance
@@ -122,7 +124,7 @@ class GroupHistory {
       .filter((one) => one.atMs + (one.durationMs ?? Infinity) > wallMs - STORM_WINDOW_MS)
       .slice(-REBALANCES_MAX)
     const deletions = this.#deleted
-      .update(groupId, committed, atMs)
+      .update(groupId, committed, atMs, sample.skips)
       .filter(({ topic }) => allowanceOf(topic).limitMs < Infinity)
     const readers = [...this.#readers(sample)]
     return { group: groupId, readers, deletions, rebalances: this.#rebalances, wallMs }
@@ -326,7 +328,9 @@ export class GroupSamples {
       const allowanceOf = (topic: string) => this.#allowanceOf(group, topic)
       const offsets = [...measured, ...shared[at]!]
       const history = histories[at]!
-      history.findings = this.#rules(history.add({ group, offsets, atMs, wallMs, allowanceOf }))
+      const skips = this.#node.groups.skipped.take(group.groupId)
+      const facts = history.add({ group, offsets, skips, atMs, wallMs, allowanceOf })
+      history.findings = this.#rules(facts)
     })
   }
 

@@ -194,6 +194,21 @@ describe('coordinator/share/share-partition', () => {
     assert.equal(queue.partition.inFlight.startOffset, 1)
   })
 
+  it('delivers whole batches after an outage, and isolates only what may have crashed', () => {
+    const queue = new Queue('k'.repeat(100), 100, { keepsRetrying: true })
+    for (let failures = 0; failures < 10; failures++) {
+      assert.deepEqual(queue.take(), range(0, 99))
+      queue.ack('release', range(0, 99))
+      queue.store()
+      if (failures % 2 === 0) queue.failOver()
+      queue.pass(300_000)
+    }
+    assert.equal(queue.take().length, 100)
+    queue.partition.releaseAll('a', false)
+    queue.pass(300_000)
+    assert.deepEqual(queue.take(), [0])
+  })
+
   it('gives up on an interrupted record only if it was processed alone', () => {
     const queue = new Queue('kk', 1, { deliveryLimit: 2, spareDeliveries: 3 })
     const { inFlight } = queue.partition

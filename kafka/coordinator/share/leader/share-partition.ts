@@ -359,10 +359,16 @@ export class SharePartition {
 
   /** A member that keeps its locks also reports its failures, so a release is not a crash. */
   #mustIsolate({ deliveryCount, cause }: Range, { keepsLocks }: FetchBudget): boolean {
+    if (this.#isPlainRetry(cause)) return false
     if (keepsLocks && cause !== ABANDONED && deliveryCount < this.#settings.deliveryLimit) {
       return false
     }
     return deliveryCount >= Math.ceil(this.#limitFor(keepsLocks) / 2)
+  }
+
+  /** Such a record has crashed nobody and has no last attempt, so it needs no isolation. */
+  #isPlainRetry(cause: number): boolean {
+    return cause === RELEASED && this.#settings.keepsRetrying
   }
 
   /** A member that keeps no locks can set only its group's limit, so it gets at least that. */
@@ -372,6 +378,7 @@ export class SharePartition {
   }
 
   #isSuspect({ cause }: Range, attempt: number): boolean {
+    if (this.#isPlainRetry(cause)) return false
     const { deliveryLimit } = this.#settings
     return attempt > deliveryLimit || (attempt === deliveryLimit && cause === ABANDONED)
   }
