@@ -1,6 +1,6 @@
 /**
- * Builds the manual into a site with search, in dist/site. VitePress is
- * installed there too, so that it is no dependency of the package or its tests.
+ * Builds the manual into a site with search, in dist/site. VitePress is installed there too, so
+ * that it is no dependency of the package or its tests.
  */
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join, posix } from 'node:path'

@@ -3,7 +3,7 @@
  * changed. It does not check types. With `--product`, it leaves out the declarations.
  */
 import { spawnSync } from 'node:child_process'
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { productSources, ROOT } from '../test/files.ts'
 import { ifOutdated } from './up-to-date.ts'
@@ -11,9 +11,6 @@ import { ifOutdated } from './up-to-date.ts'
 const DIST = join(ROOT, 'dist')
 /** The package has the declarations of these folders. */
 const DECLARED = /^(base|libraries|testing)\//
-
-// The compiled modules of an earlier checkout would look current.
-if (existsSync(join(DIST, '.tsbuildinfo'))) rmSync(DIST, { recursive: true })
 
 const sources = productSources()
 const tools = ['tools/release/!(*.test).ts', 'package.json', 'node_modules/.package-lock.json']
