@@ -3,13 +3,14 @@
 import { seeds, shortOrLong } from '../../base/testing/test-run.ts'
 import { playModel } from './model/play.ts'
 
+/** The first five are needed to catch the deliberate bugs. */
 const SEEDS = [
-  47, 94, 720553, 136, 195, 243, 420, 555, 666, 777, 888, 999, 1132, 1382, 1538, 1977031524,
+  47, 94, 720553, 777, 999, 136, 195, 243, 420, 555, 666, 888, 1132, 1382, 1538, 1977031524,
   1935452213, 1935453194,
 ]
 
 describe('a random stream program', () => {
-  for (const seed of [...seeds(1, 3), ...shortOrLong(SEEDS.slice(0, 3), SEEDS)]) {
+  for (const seed of [...seeds(1, 3), ...shortOrLong(SEEDS.slice(0, 5), SEEDS)]) {
     it(`equals the reference interpreter with seed ${seed}`, async () => {
       await playModel(seed)
     })

@@ -68,6 +68,7 @@ const CHECKED: readonly Definition[] = [
     name: 'streams',
     description: 'Stream processing, also on Apache Kafka and compared with Kafka Streams',
     suites: /^chaos-tests\/streams\//,
+    commands: ['npm test -- --long chaos-tests/streams/model.test.ts'],
   },
   {
     name: 'queues',
