@@ -24,6 +24,7 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     name: 'the high watermark does not wait for the followers',
     file: 'replication/leader/leader.ts',
     mutation: never,
+    test: 'replication/replication.test.ts',
   },
   {
     id: 'skip-epoch-check',
