@@ -102,7 +102,8 @@ export class DeadLetterHold implements RetentionHold {
   /** The unsettled bytes as a fraction of the limit. Above 1, new dead letters are rejected. */
   get holdRatio(): number {
     const bytes = this.#pending ? this.#counts.from(this.offset) : 0
-    return bytes / Math.max(1, this.#deps.bytesMaxOf(this.replica.topic))
+    const bytesMax = Math.max(1, this.#deps.bytesMaxOf(this.replica.topic))
+    return Math.max(bytes, this.#counts.unremovedBytes) / bytesMax
   }
 
   get census(): HeldCensus {
@@ -155,7 +156,8 @@ export class DeadLetterHold implements RetentionHold {
   }
 
   #whyFull(): string | undefined {
-    if (this.holdRatio <= 1) return undefined
+    const unremoved = this.#counts.whyUnremoved()
+    if (unremoved !== undefined || this.holdRatio <= 1) return unremoved
     const { topic, index } = this.replica
     const { topic: queue, group } = this.#pending!
     const flags = ['--group', group, '--dead-letter', topic]

@@ -73,6 +73,31 @@ describe('chaos-tests/sim: the jobs behind an old one', () => {
     }
   }).timeout('5m')
 
+  it('cannot fill the disk while a replica is down', () => {
+    const play = async (all: Operated): Promise<void> => {
+      const q = await SimQueue.open(all)
+      await configure(all, LIMITS, 'jobs')
+      await q.work({}, (job) => {
+        if (job === 'stuck') throw new RetryAfter('1d')
+      })
+      await all.ask(q.add('stuck', { key: 'stuck' }))
+      const { leader, replicas } = all.partition('jobs')!
+      const down = replicas.find((nodeId) => nodeId !== leader)!
+      all.kill(down)
+      const fill = async () => {
+        for (let round = 0; round < 40; round++) {
+          await all.ask(q.add(PADDING.repeat(4), { key: 'busy' }))
+          await runFor(all, 1000)
+        }
+      }
+      await assert.rejects(fill(), /while a replica is out of sync/)
+      await all.start(down)
+      await assertSmall(all, 'jobs')
+      await all.ask(q.add('again', { key: 'busy' }))
+    }
+    return playQueues('down', play, CLUSTER)
+  }).timeout('2m')
+
   it('neither count nor stay in a dead-letter topic once they are discarded', async () => {
     const play = async (all: Operated): Promise<void> => {
       const q = await SimQueue.open(all)

@@ -33,7 +33,8 @@ export interface ShareReplica extends PartitionPort {
   readonly lease: { readonly isHeld: boolean }
   /** `check` returns true while a former leader may still serve requests. */
   readonly watermarkDelay: { readonly isOn: boolean }
-  readonly log: Pick<PartitionLog, 'compactions'>
+  readonly log: Pick<PartitionLog, 'compactions'> & Partial<Pick<PartitionLog, 'config'>>
+  readonly areAllInSync?: boolean
   /** A share group has no position in a mirrored partition before the promotion. */
   readonly tier?: { readonly isMirroring: boolean }
 }

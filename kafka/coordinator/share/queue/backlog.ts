@@ -25,7 +25,7 @@ export class Backlog {
 
   /** Returns the error message for new jobs, or undefined if the backlog is within the limit. */
   whyFull(topic: string, partition: number, bytesMax: number): string | undefined {
-    if (this.bytes <= bytesMax) return undefined
+    if (this.bytes <= bytesMax) return this.counts.whyUnremoved()
     const group = this.unfinished?.slowestGroup
     const [cause, remedy] =
       group === undefined

@@ -74,6 +74,27 @@ export class HeldBytes {
     return counts.reduce((sum, { unfinishedBytes }) => sum + unfinishedBytes, 0)
   }
 
+  /**
+   * No finished job is removed while a replica is out of sync. The held segments may then take
+   * twice the limit, and this is how much of the second half they have taken.
+   */
+  get unremovedBytes(): number {
+    const { replica, bytesMax } = this.#deps
+    if (replica.areAllInSync !== false || replica.log.config?.tier !== undefined) return 0
+    return Math.max(0, sizeOfSegments(this.#counts) - bytesMax())
+  }
+
+  /** Returns the error message for new records if `unremovedBytes` is over the limit. */
+  whyUnremoved(): string | undefined {
+    const { replica, bytesMax } = this.#deps
+    if (this.unremovedBytes <= bytesMax()) return undefined
+    return (
+      `The expired jobs in partition ${replica.index} of ${replica.topic} take more than twice ` +
+      'queue.retention.hold.bytes, and cannot be removed while a replica is out of sync. Start ' +
+      'or replace its node, or raise that limit.'
+    )
+  }
+
   /** The earlier counts apply until this resolves. No job below `startOffset` is unfinished. */
   async measure(segments: readonly HeldSegment[], startOffset: number): Promise<void> {
     if (this.#isMeasuring) return

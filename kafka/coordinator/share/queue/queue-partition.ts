@@ -153,7 +153,8 @@ export class QueuePartition {
 
   /** The backlog as a fraction of `queue.retention.hold.bytes`. Above 1, new jobs are rejected. */
   get holdRatio(): number {
-    return this.#backlog.bytes / Math.max(1, this.#deps.settings().holdBytesMax)
+    const { bytes, counts } = this.#backlog
+    return Math.max(bytes, counts.unremovedBytes) / Math.max(1, this.#deps.settings().holdBytesMax)
   }
 
   /** Returns undefined unless the groups' progress is what keeps the held segments. */
