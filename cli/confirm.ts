@@ -2,11 +2,11 @@
 import { UserError } from '../base/errors.ts'
 import { escaped } from './output.ts'
 
-/** Throws UserError unless the user confirms. Without a terminal, `--yes` is required. */
-export async function ask(question: string, isConfirmed: boolean): Promise<void> {
+/** Throws UserError unless the user confirms. Without a terminal, `flag` is required. */
+export async function ask(question: string, isConfirmed: boolean, flag = '--yes'): Promise<void> {
   if (isConfirmed) return
   if (process.stdin.isTTY !== true) {
-    throw new UserError(`this would ${question.replace(/\?$/, '')}; add --yes to confirm`, 2)
+    throw new UserError(`this would ${question.replace(/\?$/, '')}; add ${flag} to confirm`, 2)
   }
   const { createInterface } = await import('node:readline/promises')
   const prompt = createInterface({ input: process.stdin, output: process.stderr })

@@ -10,6 +10,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<(program: Command) => void
   start: async () => (await import('./commands/start.ts')).addStartCommand,
   service: async () => (await import('./deploy/service.ts')).addServiceCommands,
   kubernetes: async () => (await import('./deploy/kubernetes.ts')).addKubernetesCommands,
+  apply: async () => (await import('./apply/apply.ts')).addApplyCommand,
   topic: async () => (await import('./commands/topics/topic.ts')).addTopicCommands,
   produce: async () => (await import('./commands/topics/produce.ts')).addProduceCommand,
   consume: async () => (await import('./commands/topics/consume.ts')).addConsumeCommand,
@@ -47,7 +48,7 @@ Examples:
   odradek demo                               Run a workload while you kill nodes
 
 Exit codes: 0 ok, 1 failure, 2 usage, 3 cannot connect, 4 not found, 5 timeout, 6 denied,
-7 unhealthy, 130 interrupted.`
+7 unhealthy, 8 differs from the file, 130 interrupted.`
 
 /** Builds the program with only the command `name`, or with all if there is no such command. */
 export async function makeProgram(name = ''): Promise<Command> {

@@ -33,6 +33,7 @@ export const EXIT = {
   timeout: 5,
   denied: 6,
   unhealthy: 7,
+  drifted: 8,
   interrupted: 130,
 } as const
 

@@ -200,7 +200,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   '@exodus/bytes': ['base/text.ts'],
   'dot-properties': ['base/properties.ts'],
   'csv-parse': ['cli/records/csv-lines.ts'],
-  yaml: ['cli/output.ts', 'cli/output.test.ts'],
+  yaml: ['cli/apply/parse.ts', 'cli/output.ts', 'cli/output.test.ts'],
   nanotar: ['cli/commands/support/debug.ts'],
   'fast-check': ['.test.ts', 'tools/test/', 'testing/', 'chaos-tests/streams/compared/'],
   valibot: ['.test.ts', '.suite.ts'],

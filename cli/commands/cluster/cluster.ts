@@ -33,6 +33,7 @@ import { addVoterCommands } from '../placement/voter.ts'
 import { addClaimStoreCommand } from './claim-store.ts'
 import { addFeatureCommands } from './features.ts'
 import { addRecoverCommand } from './recover.ts'
+import { addSettingsCommands } from './settings.ts'
 import { addVerifyCommand } from './verify.ts'
 
 const WATCH_MS = 1000
@@ -42,7 +43,7 @@ const SILENT_MS = 3000
 export function addClusterCommands(program: Command): void {
   const group = program
     .command('cluster')
-    .description('Prepare, inspect and rebalance a cluster, and manage its features and quorum')
+    .description('Prepare, inspect and rebalance a cluster, and manage its settings and quorum')
   addInitCommand(group)
   withSharedOptions(
     group.command('info').description('Show the cluster ID and the brokers'),
@@ -62,6 +63,7 @@ export function addClusterCommands(program: Command): void {
       .command('quorum')
       .description('Show the leader (the controller), voters and observers of the metadata quorum'),
   ).action((options: SharedOptions) => withCluster(options, quorum))
+  addSettingsCommands(group)
   addVerifyCommand(group)
   addRebalanceCommand(group)
   addFeatureCommands(group)

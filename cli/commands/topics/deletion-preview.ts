@@ -37,6 +37,31 @@ export async function deletionBy(
   return deletionText({ deletion }).trim()
 }
 
+const CLUSTER_LIMIT = /^log\.(retention\.(ms|bytes)|cleaner\.delete\.retention\.ms)$/
+
+/**
+ * Returns a sentence for each change of a broker setting that can make topics delete records.
+ * `present` has the effective settings of a broker.
+ */
+export function clusterDeletionBy(
+  present: ReadonlyMap<string, string | null>,
+  changes: Changes,
+): string[] {
+  const limitOf = (value: string) => (Number(value) < 0 ? Infinity : Number(value))
+  const hours = present.get('log.retention.hours') ?? -1
+  const minutes = present.get('log.retention.minutes') ?? 60 * Number(hours)
+  return Object.entries(changes).flatMap(([name, value]) => {
+    const before = present.get(name) ?? String(60_000 * Number(minutes))
+    const isStricter = CLUSTER_LIMIT.test(name)
+      ? value === null || limitOf(value) < limitOf(before)
+      : name === 'log.cleanup.policy' && value !== before
+    const change = value === null ? `removing ${name}` : `${name}=${value}`
+    return isStricter
+      ? `${change} can delete records of each topic without a value of its own.`
+      : []
+  })
+}
+
 async function measure(cluster: Cluster, topic: string, changes: Changes) {
   const configs = await readInheritance(remoteRequests(cluster), topic)
   const before = (name: string) => configs.find((one) => one.name === name)

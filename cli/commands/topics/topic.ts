@@ -22,6 +22,7 @@ import { type Move, movesOf, progressOf } from '../placement/reassignments.ts'
 import { addAppendCommand } from './append-command.ts'
 import { removeTopics } from './remove-topics.ts'
 import { splitSetting } from './split-setting.ts'
+import { addTruncateCommand } from './truncate.ts'
 
 /** The timeout for listing reassignments. It is short, as a live controller responds quickly. */
 const MOVES_MS = 2000
@@ -34,6 +35,7 @@ export function addTopicCommands(program: Command): void {
   addCreate(topic)
   addDescribe(topic)
   addAlter(topic)
+  addTruncateCommand(topic)
   addDelete(topic)
   addAppendCommand(topic)
 }

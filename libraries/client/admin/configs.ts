@@ -9,6 +9,7 @@ const KINDS = {
   topic: { resourceType: 2, ownSource: 1 },
   broker: { resourceType: 4, ownSource: 2 },
   group: { resourceType: 32, ownSource: 8 },
+  cluster: { resourceType: 4, ownSource: 3 },
 } as const
 const SET = 0
 const DELETE = 1
@@ -19,6 +20,10 @@ export interface ListChange {
   readonly list: keyof typeof LIST_OPERATIONS
   readonly item: string
 }
+
+/** `cluster` has the settings that apply to every broker. */
+type Resource = ConfigResource | 'cluster'
+type Changes = Readonly<Record<string, ConfigChanges[string] | ListChange>>
 
 /** Returns all settings or `names`, of any node or `nodeId`. Throws KafkaError or ClientError. */
 export function readConfigs(
@@ -77,35 +82,74 @@ export async function readTopicSetting(
 export async function alterConfigs(
   requests: AdminRequests,
   resource: ConfigResource,
-  changes: Readonly<Record<string, ConfigChanges[string] | ListChange>>,
+  changes: Changes,
   validateOnly = false,
 ): Promise<void> {
-  const { to, named, checked } = partsOf(resource)
-  const configs = Object.entries(changes).map(([name, value]) => {
-    if (value === null) return { name, configOperation: DELETE, value }
-    if (typeof value === 'object' && 'list' in value) {
-      return { name, configOperation: LIST_OPERATIONS[value.list], value: value.item }
-    }
-    return { name, configOperation: SET, value: String(value) }
+  await alterManyConfigs(requests, [[resource, changes]], validateOnly)
+}
+
+/** Like `alterConfigs`, in one request. The resources are of one kind, with at most one broker. */
+export async function alterManyConfigs(
+  requests: AdminRequests,
+  all: readonly (readonly [Resource, Changes])[],
+  validateOnly = false,
+): Promise<void> {
+  const parts = all.map(([resource]) => partsOf(resource))
+  const resources = all.map(([, changes], at) => {
+    const configs = Object.entries(changes).map(([name, value]) => {
+      if (value === null) return { name, configOperation: DELETE, value }
+      if (typeof value === 'object' && 'list' in value) {
+        return { name, configOperation: LIST_OPERATIONS[value.list], value: value.item }
+      }
+      return { name, configOperation: SET, value: String(value) }
+    })
+    return { ...parts[at]!.named, configs }
   })
-  const body = { resources: [{ ...named, configs }], validateOnly }
-  const target = to === 'any' ? 'controller' : to
+  const { to } = parts[0]!
+  const body = { resources, validateOnly }
   await ask(
     requests,
-    { to: target, api: incrementalAlterConfigs, body, isChange: true },
-    ({ responses }) => {
-      checked(responses[0])
-    },
+    { to: to === 'any' ? 'controller' : to, api: incrementalAlterConfigs, body, isChange: true },
+    ({ responses }) => void inOrder(parts, responses),
   )
 }
 
-function partsOf(resource: ConfigResource) {
-  const [[kind, id]] = Object.entries(resource) as [[keyof typeof KINDS, string | number]]
+/** Returns the settings that are set on each resource itself. A secret's value is null. */
+export async function readOverrides(
+  requests: AdminRequests,
+  resources: readonly Resource[],
+): Promise<Map<string, string | null>[]> {
+  const parts = resources.map(partsOf)
+  if (parts.length === 0) return []
+  const asked = parts.map(({ named }) => ({ ...named, configurationKeys: null }))
+  const body = { resources: asked, includeSynonyms: false }
+  return ask(requests, { to: parts[0]!.to, api: describeConfigs, body }, ({ results }) =>
+    inOrder(parts, results).map(({ configs }, at) => {
+      const own = configs.filter(({ configSource }) => configSource === parts[at]!.ownSource)
+      return new Map(own.map(({ name, value }) => [name, value]))
+    }),
+  )
+}
+
+/** Returns the result of each resource, and throws for the first that has failed. */
+function inOrder<T extends Outcome & { readonly resourceName: string }>(
+  parts: readonly ReturnType<typeof partsOf>[],
+  results: readonly T[],
+): T[] {
+  const byName = new Map(results.map((one) => [one.resourceName, one]))
+  return parts.map(({ named, checked }) => checked(byName.get(named.resourceName)))
+}
+
+function partsOf(resource: Resource) {
+  const named = resource === 'cluster' ? { cluster: '' } : resource
+  const [[kind, id]] = Object.entries(named) as [[keyof typeof KINDS, string | number]]
   const { resourceType, ownSource } = KINDS[kind]
   const resourceName = String(id)
   const to: Target = typeof id === 'number' ? { nodeId: id } : 'any'
   const checked = <T extends Outcome>(outcome: T | undefined) => {
-    return kind === 'topic' ? found(outcome, resourceName) : succeeded(outcome, `${kind} ${id}`)
+    return kind === 'topic'
+      ? found(outcome, resourceName)
+      : succeeded(outcome, `${kind} ${id}`.trim())
   }
   return { ownSource, to, named: { resourceType, resourceName }, checked }
 }

@@ -13,12 +13,13 @@ import {
 import { metadata } from '../../../base/wire/messages/03-metadata.ts'
 import { createTopics as createTopicsApi } from '../../../base/wire/messages/19-create-topics.ts'
 import { deleteTopics } from '../../../base/wire/messages/20-delete-topics.ts'
+import { deleteRecords } from '../../../base/wire/messages/21-delete-records.ts'
 import { createPartitions } from '../../../base/wire/messages/37-create-partitions.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import { check, hasCode } from '../errors.ts'
 import { readConfigs } from './configs.ts'
 import { lookUpRanges } from './offset-lookup.ts'
-import { type AdminRequests, askOnce, found, ifMissing, succeeded } from './requests.ts'
+import { type AdminRequests, ask, askOnce, found, ifMissing, succeeded } from './requests.ts'
 import { checkNoAppIsPinned, conflict, unlessDenied } from './stream-apps.ts'
 import type { Configs, TopicDescription } from './types.ts'
 
@@ -94,13 +95,9 @@ function foreignChange({ name }: NewTopic): TopicChange {
  * are -1 and empty without DescribeConfigs, and the fields of a TopicChange.
  */
 export async function createTopic(requests: AdminRequests, topic: NewTopic, validateOnly = false) {
-  const { name, partitions = BROKER_DEFAULT, replicationFactor = BROKER_DEFAULT } = topic
-  const configs = Object.entries(topic.configs ?? {}).map(([key, value]) => ({
-    name: key,
-    value: String(value),
-  }))
-  const topics = [{ name, numPartitions: partitions, replicationFactor, assignments: [], configs }]
-  const body = { topics, timeoutMs: requests.timeoutMs, validateOnly }
+  const asked = onWire(topic)
+  const { name, numPartitions: partitions, replicationFactor, configs } = asked
+  const body = { topics: [asked], timeoutMs: requests.timeoutMs, validateOnly }
   const before = await topicBefore(requests, name)
   const existed = (before?.partitions.length ?? 0) > 0
   const change = { name, oldId: before?.topicId ?? ZERO_UUID }
@@ -127,6 +124,48 @@ export async function createTopic(requests: AdminRequests, topic: NewTopic, vali
       return { ...change, ...shape, newId: id, configs: [] }
     },
   )
+}
+
+function onWire({ name, partitions, replicationFactor = BROKER_DEFAULT, configs = {} }: NewTopic) {
+  return {
+    name,
+    numPartitions: partitions ?? BROKER_DEFAULT,
+    replicationFactor,
+    assignments: [],
+    configs: Object.entries(configs).map(([key, value]) => ({ name: key, value: String(value) })),
+  }
+}
+
+/** Creates topics in one request, and skips those that exist. It does not wait for leaders. */
+export function createManyTopics(
+  requests: AdminRequests,
+  topics: readonly NewTopic[],
+  validateOnly: boolean,
+): Promise<void> {
+  const body = { topics: topics.map(onWire), timeoutMs: requests.timeoutMs, validateOnly }
+  const request = { to: 'controller', api: createTopicsApi, body, isChange: true } as const
+  return ask(requests, request, (response) => {
+    for (const { name, errorCode, errorMessage } of response.topics) {
+      if (errorCode !== TOPIC_ALREADY_EXISTS) check(errorCode, `topic ${name}: ${errorMessage}`)
+    }
+  })
+}
+
+/** Raises a partition's log start offset. */
+export function deleteBefore(
+  requests: AdminRequests,
+  name: string,
+  partitionIndex: number,
+  offset: number,
+): Promise<void> {
+  const topics = [{ name, partitions: [{ partitionIndex, offset }] }]
+  const body = { topics, timeoutMs: requests.timeoutMs }
+  return requests.retried(async () => {
+    const nodeId = (await requests.leaders(name))[partitionIndex] ?? -1
+    if (nodeId < 0) check(LEADER_NOT_AVAILABLE, `topic ${name}`)
+    const response = await requests.send({ to: { nodeId }, api: deleteRecords, body })
+    succeeded(response.topics[0]?.partitions[0], `partition ${name}:${partitionIndex}`)
+  })
 }
 
 /** A retry names the topic by its ID, because another topic may have taken the name by then. */

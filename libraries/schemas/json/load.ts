@@ -13,7 +13,7 @@ import { type Import, InvalidSchemaError, InvalidValueError, shown } from '../sc
 import { withStaticReferences } from './dynamic-scopes.ts'
 import { portable } from './patterns.ts'
 import { APPLICATORS, type JsonNode, MAPS, References } from './references.ts'
-import { type Step, Validator } from './validate.ts'
+import { type Located, type Step, Validator } from './validate.ts'
 
 export const TYPES = ['null', 'boolean', 'integer', 'number', 'string', 'array', 'object']
 /** The applicators that apply to the same value as their parent. */
@@ -118,6 +118,11 @@ export class JsonSchema {
     const problem = this.#problemOf(document)
     if (problem !== undefined)
       throw new InvalidValueError(`does not match the schema at ${problem}`)
+  }
+
+  /** Like `check`, but returns the place and the problem. */
+  failureOf(document: unknown): Located | undefined {
+    return this.#validator.failureOf(document)
   }
 
   /** Returns undefined if that depends on a pattern that cannot be applied. */

@@ -25,6 +25,11 @@ import type { JsonNode, References } from './references.ts'
 /** The name of a property, or the index of an item. */
 export type Step = string | number
 
+export interface Located {
+  readonly path: readonly Step[]
+  readonly problem: string
+}
+
 /** A problem with a value, or the step to the part of the value that has one. */
 type Failure = string | { readonly step: Step; readonly cause: Failure }
 
@@ -162,14 +167,22 @@ export class Validator {
   compile(node: JsonNode): (document: unknown) => string | undefined {
     const rule = this.#ruleOf(node)
     return (document) => {
-      const first = this.#pass(rule, document, false)
-      if (first === undefined) return undefined
-      let failure = this.#pass(rule, document, true) ?? first
-      let location = '#'
-      for (; typeof failure === 'object'; failure = failure.cause)
-        location += pointerTo(failure.step)
-      return `${location}: ${failure}`
+      const found = this.#locate(rule, document)
+      return found && `#${found.path.map(pointerTo).join('')}: ${found.problem}`
     }
+  }
+
+  failureOf(document: unknown): Located | undefined {
+    return this.#locate(this.#ruleOf(this.#root), document)
+  }
+
+  #locate(rule: Rule, document: unknown): Located | undefined {
+    const first = this.#pass(rule, document, false)
+    if (first === undefined) return undefined
+    let failure = this.#pass(rule, document, true) ?? first
+    const path: Step[] = []
+    for (; typeof failure === 'object'; failure = failure.cause) path.push(failure.step)
+    return { path, problem: failure }
   }
 
   #pass(rule: Rule, document: unknown, isExplaining: boolean): Failure | undefined {

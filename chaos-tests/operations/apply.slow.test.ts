@@ -1,0 +1,127 @@
+/** Applies the manual's cluster file, and runs each library with exactly its grant. */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { PROGRAM } from '../../base/testing/program.ts'
+import { until } from '../../base/testing/until.ts'
+import { type Client, connect, json, string, topic } from '../../libraries/client/client.ts'
+import { queue } from '../../libraries/queue/queue.ts'
+import { app } from '../../libraries/streams/app.ts'
+import { startCluster, type TestCluster } from '../../testing/cluster.ts'
+
+const PAGE = join(import.meta.dirname, '../../docs/operate/cluster-file.md')
+const FILE = /```yaml\n([^`]+)```/.exec(readFileSync(PAGE, 'utf8'))![1]!
+
+describe('operations/apply', function () {
+  this.timeout('3m')
+  const quiet = { log() {}, handleSignals: false }
+  const orders = topic('shop.orders', { key: string, value: string })
+  const totals = topic('shop.totals', { key: string, value: json<number>() })
+  let cwd: string
+  let cluster: TestCluster
+  let root: Client
+
+  const odradek = (line: string) =>
+    new Promise<{ code: number; out: string; err: string }>((resolve) => {
+      const words = [PROGRAM, ...line.split(' '), '--command-config', 'admin.properties']
+      execFile(process.execPath, words, { cwd }, (error, out, err) =>
+        resolve({ code: Number(error?.code ?? 0), out, err }),
+      )
+    })
+  const apply = (text: string, flags: string) => {
+    writeFileSync(join(cwd, 'cluster.yaml'), text)
+    return odradek(`apply cluster.yaml ${flags}`)
+  }
+  const as = (user: string) => ({
+    configFile: join(cwd, 'secrets/users', user, 'client.properties'),
+    ...quiet,
+  })
+
+  before(async () => {
+    cwd = mkdtempSync(join(tmpdir(), 'odradek-apply-'))
+    const settings = { 'super.users': 'User:admin' }
+    cluster = await startCluster({ nodes: 1, users: { admin: 'a' }, settings })
+    root = await connect({ brokers: cluster.brokers, sasl: { user: 'admin', password: 'a' } })
+    const lines = [
+      `bootstrap.servers=${cluster.bootstrap}`,
+      'security.protocol=SASL_PLAINTEXT',
+      'sasl.mechanism=SCRAM-SHA-512',
+      'sasl.jaas.config=ScramLoginModule required username="admin" password="a";',
+    ]
+    writeFileSync(join(cwd, 'admin.properties'), lines.join('\n'))
+  })
+  after(async () => {
+    await root.close()
+    await cluster.stop()
+    rmSync(cwd, { recursive: true, force: true })
+  })
+
+  it('changes nothing if the cluster rejects a part, and nothing in a second run', async () => {
+    const wrong = await apply(FILE.replace('cleanup.policy', 'cleanup.polcy'), '--yes')
+    assert.match(wrong.err, /shop\.totals.*cleanup\.polcy/)
+    const planned = await apply(FILE, '--dry-run')
+    assert.deepEqual([planned.code, await root.admin.listTopics()], [8, []])
+    const applied = await apply(FILE, '--yes')
+    assert.deepEqual([applied.code, applied.out], [0, planned.out], applied.err)
+    assert.equal((await apply(FILE, '--dry-run')).code, 0)
+    assert.match((await odradek('apply --librdkafka ann')).out, /^sasl\.username=ann$/m)
+  })
+
+  it('lets each library work without a denied request', async () => {
+    await using checkout = await connect(as('checkout'))
+    await checkout.send(orders, { key: 'a', value: 'tea' })
+    await using added = queue('shop.mails', string, as('checkout'))
+    await added.add('good')
+    await added.add('bad')
+    const done: unknown[] = []
+    await using mails = queue('shop.mails', string, as('mailer'))
+    await mails.work({ attempts: 1 }, (mail) => {
+      if (mail === 'bad') throw new Error('bounced')
+      done.push(mail)
+    })
+    await using billing = await connect(as('billing'))
+    await billing.consume(orders, { group: 'billing' }, ({ value }) => void done.push(value))
+    const sums = app('shop.sums', (t) => t.stream(orders).count('counts').updates().to(totals))
+    await using _ = await sums.start({ ...as('billing'), state: join(cwd, 'state') })
+    await using ann = await connect(as('ann'))
+    const table = await ann.table(totals)
+    await until('every program has run', () => done.length === 2 && table.get('a') === 1)
+    await until('the failed job is a dead letter', async () => {
+      return (await root.admin.listOffsets('dlq.shop.mails')).some(({ latest }) => latest > 0)
+    })
+    const denials = () => cluster.nodes[0]!.log().filter((line) => line.includes('access_denied'))
+    assert.deepEqual(denials(), [])
+    await assert.rejects(ann.send(orders, { key: 'a', value: 'x' }), /AUTHORIZATION/)
+    assert.equal(denials().length, 1)
+  })
+
+  it('exports a file that changes nothing', async () => {
+    const { out } = await odradek('apply --export')
+    const again = await apply(out, '--dry-run --prune')
+    assert.deepEqual([again.code, again.out], [0, ''], again.err)
+  })
+
+  it('needs a confirmation of its own to delete records, and removes a grant', async () => {
+    const shorter = FILE.replace('{ partitions: 6 }', '{ settings: { retention.ms: 1 } }')
+    const plain = FILE.replace('queues:\n', '').replace(
+      '{ partitions: 3 }',
+      '{ settings: { queue.retention.hold.bytes: 0 } }',
+    )
+    for (const text of [shorter, plain, FILE.replace('30d', '1d')]) {
+      assert.match((await apply(text, '--yes')).err, /add --allow-deletion/)
+    }
+    const { code, out } = await apply(FILE.replace('roles: [analysts]', 'roles: []'), '--yes')
+    assert.deepEqual([code, out], [0, '- User:ann: allow all on user Role:analysts\n'])
+  })
+
+  it('changes a setting of the cluster, and empties a topic', async () => {
+    assert.match((await odradek('cluster alter -c log.retention.ms=1d')).err, /add --yes/)
+    assert.equal((await odradek('cluster alter -c log.retention.ms=60d')).code, 0)
+    assert.match((await odradek('cluster settings')).out, /log\.retention\.ms +5184000000/)
+    assert.match((await odradek('topic truncate shop.orders --yes')).err, /up to 1 record/)
+    const offsets = await root.admin.listOffsets(orders)
+    assert.ok(offsets.every(({ earliest, latest }) => earliest === latest))
+  })
+})

@@ -1,0 +1,129 @@
+/** The purposes that a grant can name, and the ACLs that each needs, also for the manual. */
+import {
+  type Acl,
+  CLUSTER_NAME,
+  OPERATIONS,
+  type Operation,
+  PATTERNS,
+  PERMISSIONS,
+  RESOURCES,
+  type Resource,
+  WILDCARD,
+} from '../../base/security/acls.ts'
+import { ROLE } from '../../base/security/authorizer.ts'
+
+/** In `name`, each word in capitals stands for the value of a field: `NAME` for the purpose's. */
+type Need = readonly [resource: Resource, name: string, ...operations: Operation[]]
+
+interface Purpose {
+  readonly description: string
+  /** The further fields of the grant. Without a value, a field takes the purpose's, or is empty. */
+  readonly fields: Readonly<Record<string, 'required' | 'same' | 'list'>>
+  readonly needs: readonly Need[]
+}
+
+export const PURPOSES = {
+  produce: {
+    description: 'Send records to a topic',
+    fields: { transactions: 'list' },
+    needs: [
+      ['topic', 'NAME', 'write', 'describeConfigs'],
+      ['transactionalId', 'TRANSACTIONS', 'write'],
+    ],
+  },
+  read: {
+    description: 'Read a topic without a group, as `read`, `table` and `sql` do',
+    fields: {},
+    needs: [['topic', 'NAME', 'read', 'describeConfigs']],
+  },
+  consume: {
+    description: 'Read a topic as a member of a group',
+    fields: { group: 'required' },
+    needs: [
+      ['topic', 'NAME', 'read', 'describeConfigs'],
+      ['group', 'GROUP', 'read', 'describeConfigs'],
+    ],
+  },
+  add: {
+    description: 'Add and cancel the jobs and schedules of a queue',
+    fields: {},
+    needs: [['topic', 'NAME', 'write', 'describeConfigs']],
+  },
+  work: {
+    description: 'Run the workers of a queue',
+    fields: { group: 'same' },
+    needs: [
+      ['topic', 'NAME', 'read', 'describeConfigs'],
+      ['group', 'GROUP', 'read', 'alterConfigs'],
+      ['topic', 'dlq.NAME', 'create', 'write', 'alterConfigs'],
+    ],
+  },
+  stream: {
+    description: 'Run the stream application of this name',
+    fields: { reads: 'list', writes: 'list' },
+    needs: [
+      ['topic', 'READS', 'read', 'describeConfigs'],
+      ['topic', 'WRITES', 'write', 'describeConfigs'],
+      ['topic', 'NAME-*', 'create', 'read', 'write', 'delete', 'alterConfigs'],
+      ['group', 'NAME', 'read', 'describeConfigs'],
+      ['transactionalId', 'NAME-*', 'write'],
+    ],
+  },
+} as const satisfies Record<string, Purpose>
+
+export type PurposeName = keyof typeof PURPOSES
+export const PURPOSE_NAMES = Object.keys(PURPOSES) as PurposeName[]
+
+/** ACLs in Kafka's own terms, for what no purpose covers. */
+export interface PlainGrant {
+  readonly allow?: readonly Operation[]
+  readonly deny?: readonly Operation[]
+  readonly resource: Resource
+  readonly name?: string
+  readonly pattern?: keyof typeof PATTERNS
+  readonly host?: string
+}
+
+export type Grant = PlainGrant | Readonly<Record<string, string | readonly string[]>>
+
+export function aclsOfGrant(principal: string, grant: Grant): Acl[] {
+  const purpose = PURPOSE_NAMES.find((name) => name in grant)
+  if (purpose === undefined) return aclsOfPlain(principal, grant as PlainGrant)
+  const given = grant as Readonly<Record<string, string | readonly string[]>>
+  const { fields, needs }: Purpose = PURPOSES[purpose]
+  return needs.flatMap(([resource, template, ...allow]) => {
+    const [word] = /[A-Z]+/.exec(template)!
+    const field = word.toLowerCase()
+    const isOwn = word === 'NAME' || (fields[field] === 'same' && given[field] === undefined)
+    return [given[isOwn ? purpose : field] ?? []].flat().flatMap((value) => {
+      // A prefix already covers whatever follows it.
+      const name = value.endsWith(WILDCARD)
+        ? template.slice(0, template.indexOf(word)) + value
+        : template.replace(word, () => value)
+      const isPrefix = name !== WILDCARD && name.endsWith(WILDCARD)
+      const pattern = isPrefix
+        ? ({ name: name.slice(0, -1), pattern: 'prefixed' } as const)
+        : { name }
+      return aclsOfPlain(principal, { resource, allow, ...pattern })
+    })
+  })
+}
+
+function aclsOfPlain(principal: string, grant: PlainGrant): Acl[] {
+  const { resource, name = CLUSTER_NAME, pattern = 'literal', host = WILDCARD } = grant
+  return (['allow', 'deny'] as const).flatMap((permission) =>
+    (grant[permission] ?? []).map((operation) => ({
+      resourceType: RESOURCES[resource],
+      resourceName: name,
+      patternType: PATTERNS[pattern],
+      principal,
+      host,
+      operation: OPERATIONS[operation],
+      permissionType: PERMISSIONS[permission],
+    })),
+  )
+}
+
+export function membership(principal: string, role: string): Acl {
+  return aclsOfPlain(principal, { resource: 'user', name: ROLE + role, allow: ['all'] })[0]!
+}
