@@ -46,7 +46,7 @@ describe('tools/ci/long', () => {
     for (const name of MODULES) cpSync(join(ROOT, `${name}.ts`), join(cwd, `${name}.ts`))
     writeFileSync(join(cwd, 'tools/ci/parts.ts'), PARTS)
     writeFileSync(join(cwd, 'skips.js'), SKIPS)
-    writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }')
+    cpSync(join(ROOT, 'package.json'), join(cwd, 'package.json'))
     writeFileSync(join(cwd, '.gitignore'), 'dist')
     commit()
     assert.equal(long('good').status, 0)
