@@ -36,25 +36,22 @@ export function parseClusterFile(text: string, source: string): ClusterFile {
       }
     },
   })
-  const fail: Fail = (path, problem) => {
+  const fail = (path: readonly Step[], problem: string, field?: Step): never => {
     let position = 0
     let node: unknown = document.contents
-    for (const step of path) {
+    for (const step of field === undefined ? path : [...path, field]) {
       const pair = yaml.isMap(node)
         ? node.items.find(({ key }) => `${key}` === `${step}`)
         : undefined
       node = yaml.isSeq(node) ? node.items[Number(step)] : pair?.value
       position = ((pair?.key ?? node) as Yaml.Node | undefined)?.range?.[0] ?? position
     }
-    // The problem of an unknown field is reported for its parent, and quotes its name.
-    const field = yaml.isMap(node) && node.items.find(({ key }) => problem.includes(`"${key}"`))
-    if (field) position = (field.key as Yaml.Node).range![0]
     return failAt(position, path.length === 0 ? problem : `${path.join(' > ')}: ${problem}`)
   }
   const file = document.toJS({ reviver: revive, maxAliasCount: -1 }) as unknown
   if (file === null) fail([], 'the file is empty')
   const failure = new JsonSchema(JSON.stringify(CLUSTER_FILE_SCHEMA), []).failureOf(file)
-  if (failure !== undefined) fail(failure.path, failure.problem)
+  if (failure !== undefined) fail(failure.path, failure.problem, failure.refused)
   checkNames(file as ClusterFile, fail)
   return withPlainSettings(file as ClusterFile, fail)
 }

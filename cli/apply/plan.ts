@@ -62,7 +62,7 @@ export function planOf(file: ClusterFile, state: ClusterState, options: PlanOpti
   }
 }
 
-/** Kafka prints a value in its own way, as `0.5` for `0.50`. */
+/** Kafka prints a number in its own way, as without trailing zeros. */
 function isSame(one: string | undefined, other: string): boolean {
   const canonical = (text: string) =>
     /^(true|false)$/i.test(text) ? text.toLowerCase() : text.trim().replace(/\s*,\s*/g, ',')

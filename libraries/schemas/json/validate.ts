@@ -28,10 +28,15 @@ export type Step = string | number
 export interface Located {
   readonly path: readonly Step[]
   readonly problem: string
+  /** The property or item that the value at `path` must not have, if that is the problem. */
+  readonly refused?: Step
 }
 
 /** A problem with a value, or the step to the part of the value that has one. */
-type Failure = string | { readonly step: Step; readonly cause: Failure }
+type Failure =
+  | string
+  | { readonly step: Step; readonly cause: Failure }
+  | { readonly refused: Step; readonly problem: string }
 
 /** The properties or items that a keyword has evaluated. Only `unevaluated*` needs this set. */
 type Evaluated = Set<Step> | undefined
@@ -90,7 +95,7 @@ const noItemAt = (index: number): string => `no item is allowed at index ${index
 
 /** The schema `false` says less than the keyword that contains it, whose `problem` replaces it. */
 const within = (step: Step, cause: Failure, problem: string): Failure =>
-  cause === FORBIDDEN ? problem : { step, cause }
+  cause === FORBIDDEN ? { refused: step, problem } : { step, cause }
 
 const specific = (cause: Failure | undefined) => (cause === FORBIDDEN ? undefined : cause)
 
@@ -181,7 +186,10 @@ export class Validator {
     if (first === undefined) return undefined
     let failure = this.#pass(rule, document, true) ?? first
     const path: Step[] = []
-    for (; typeof failure === 'object'; failure = failure.cause) path.push(failure.step)
+    for (; typeof failure === 'object'; failure = failure.cause) {
+      if ('refused' in failure) return { path, ...failure }
+      path.push(failure.step)
+    }
     return { path, problem: failure }
   }
 
