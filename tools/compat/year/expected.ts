@@ -63,6 +63,26 @@ const KNOWN_PROBLEMS: readonly KnownProblem[] = [
     reason: 'Kafka leaves the position to auto.offset.reset, whose default is latest',
   },
   {
+    clients: /^kafka-python$/,
+    seasons: /^restart$/,
+    kinds: ['skipped'],
+    isKafkaOnly: true,
+    reason: 'Kafka leaves the position in an added partition to auto.offset.reset',
+  },
+  {
+    clients: /^(sarama|platformatic)$/,
+    seasons: /^restart$/,
+    kinds: ['lost'],
+    isKafkaOnly: true,
+    reason: 'the default is acks=1, which Kafka answers before a follower has the record',
+  },
+  {
+    clients: /^kafkajs$/,
+    seasons: /^restart$/,
+    kinds: ['lost'],
+    reason: 'KafkaJS does not retry on a broker that has already answered for the same call',
+  },
+  {
     clients: /^kafkajs-idempotent$/,
     seasons: /^restart$/,
     kinds: ['failed', 'lost', 'repeated', 'reordered'],
