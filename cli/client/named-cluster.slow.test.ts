@@ -32,6 +32,8 @@ const ARGUMENTS: Readonly<Record<string, string>> = {
 const MORE: Readonly<Record<string, string>> = {
   'acl allow': '--user a --topic a',
   'acl deny': '--user a --topic a',
+  apply: 'cluster.json',
+  'cluster alter': '--config a=1',
   'group alter': '--config a=1',
   'group reset': '--to 1',
   'partition move': '1',
@@ -55,6 +57,7 @@ describe('cli/client: a cluster that --command-config names', () => {
     writeFileSync(join(cwd, 'client.properties'), `\uFEFFbootstrap.servers=${NAMED}`, 'utf16le')
     writeFileSync(join(cwd, 'recorder.cjs'), RECORDER)
     writeFileSync(join(cwd, 'a.avsc'), '"int"')
+    writeFileSync(join(cwd, 'cluster.json'), '{ "topics": { "a": {} } }')
     mkdirSync(join(cwd, 'a-0'))
     writeFileSync(join(cwd, 'a-0', `${'0'.repeat(20)}.log`), '')
     const others: string[] = []
