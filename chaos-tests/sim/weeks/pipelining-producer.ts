@@ -6,8 +6,11 @@ import type { Cluster } from '../../../libraries/client/cluster.ts'
 
 const REQUEST_MS = 5000
 const BACKOFF_MS = 200
+const RECONNECT_MS = 100
 /** The last version that names a topic. */
 const VERSION = 12
+/** A request for this partition shows a leader who uses the connection, and stores nothing. */
+const ABSENT = 1000
 
 export class PipeliningProducer {
   readonly #producerId: number
@@ -20,7 +23,7 @@ export class PipeliningProducer {
 
   /**
    * Sends each record as a batch of its own, until all are acknowledged. The first `lostCount`
-   * requests never reach the log, as when its leader becomes ready in the middle of a burst.
+   * requests are lost with a connection that the producer has used, and the rest go on a new one.
    */
   async send(
     client: Cluster,
@@ -33,15 +36,21 @@ export class PipeliningProducer {
       epoch: 0,
       sequence: 0,
     }))
-    const attempt = async (record: NewRecord, at: number): Promise<number> => {
+    const attempt = async (record: NewRecord, at: number, lane?: string): Promise<number> => {
       const sender = { producerId: this.#producerId, producerEpoch: state.epoch }
       const batch = encodeBatch([record], { ...sender, baseSequence: state.sequence + at })
       const { partitions } = await client.refresh(topic)
-      const connection = await client.node(partitions[index]!.leaderId)
-      const topicData = [{ name: topic, partitionData: [{ index, records: batch }] }]
+      const connection = await client.node(partitions[index]!.leaderId, lane)
+      const partitionData = [{ index: lane === undefined ? index : ABSENT, records: batch }]
+      const topicData = [{ name: topic, partitionData }]
       const body = { acks: -1, timeoutMs: REQUEST_MS / 2, topicData }
       const { responses } = await connection.request(produce, body, REQUEST_MS, VERSION)
       return responses[0]!.partitionResponses[0]!.errorCode
+    }
+    if (lostCount > 0) {
+      await attempt(records[0]!, 0, 'broken').catch(() => {})
+      await client.closeLane('broken')
+      await client.pause(RECONNECT_MS)
     }
     for (let left = records, lost = lostCount; left.length > 0; lost = 0) {
       const codes = await Promise.all(
