@@ -3,6 +3,7 @@ import logging
 
 from driver import BROKERS, NAME, REST, ROLE, messages, report, say, until_end_of_input
 from kafka import KafkaConsumer, KafkaProducer
+from kafka.errors import KafkaConnectionError
 
 logging.basicConfig(level=logging.WARNING)
 common = {'bootstrap_servers': BROKERS.split(','), 'client_id': NAME}
@@ -16,11 +17,15 @@ if ROLE == 'produce':
     producer.close()
 else:
     consumer = KafkaConsumer(*REST, group_id=NAME, **common)
-    # This loop and the long timeout avoid two problems that docs/build/clients.md describes.
+    # This loop, the long timeout and the retry avoid problems that docs/build/clients.md describes.
     for topic in REST:
         consumer.partitions_for_topic(topic)
     for _ in until_end_of_input():
-        for records in consumer.poll(timeout_ms=3000).values():
+        try:
+            polled = consumer.poll(timeout_ms=3000)
+        except KafkaConnectionError:
+            continue
+        for records in polled.values():
             for record in records:
                 say('read', record.topic, record.partition, record.offset)
     consumer.close()
