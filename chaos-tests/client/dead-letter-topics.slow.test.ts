@@ -5,7 +5,7 @@ import { createTopic, readConfigs } from '../../libraries/client/admin/setup.ts'
 import { type Client, connect, string, topic } from '../../libraries/client/client.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { app } from '../../libraries/streams/app.ts'
-import { prepareTopics } from '../../libraries/streams/topic-setup.ts'
+import { prepareTopics } from '../../libraries/streams/topics/topic-setup.ts'
 import { startCluster } from '../../testing/cluster.ts'
 
 const words = topic('words', { key: string, value: string })

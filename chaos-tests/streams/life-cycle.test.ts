@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { deleteTopic } from '../../libraries/client/admin/topics.ts'
 import { app, json, string, topic } from '../../libraries/streams/app.ts'
-import type { Run } from '../../libraries/streams/run.ts'
+import type { Run } from '../../libraries/streams/run/run.ts'
 import { Site } from './backlog/site.ts'
 
 const topicOf = (name: string) => topic(name, { key: string, value: json<number>() })

@@ -23,7 +23,7 @@ import {
   type Table,
   topic,
 } from '../../libraries/streams/app.ts'
-import type { Run } from '../../libraries/streams/run.ts'
+import type { Run } from '../../libraries/streams/run/run.ts'
 import { Site } from './backlog/site.ts'
 
 const numbers = (name: string) => topic(name, { key: string, value: json<number>() })

@@ -15,7 +15,7 @@ import {
 } from '../../libraries/streams/app.ts'
 import { partitionBy } from '../../libraries/streams/graph/partitioners.ts'
 import { committedPositions } from '../../libraries/streams/predecessors.ts'
-import type { Run } from '../../libraries/streams/run.ts'
+import type { Run } from '../../libraries/streams/run/run.ts'
 import { Site } from './backlog/site.ts'
 
 const sales = topic('sales', { key: string, value: json<number>() })

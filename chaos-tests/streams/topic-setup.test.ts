@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { FakeCluster } from '../../libraries/client/testing/brokers/fake-cluster.ts'
 import { app, string, topic } from '../../libraries/streams/app.ts'
-import { prepareTopics } from '../../libraries/streams/topic-setup.ts'
+import { prepareTopics } from '../../libraries/streams/topics/topic-setup.ts'
 
 const words = topic('words', { key: string, value: string })
 const careful = app('careful', (t) => t.stream(words, { deadLetter: 'dead' }))

@@ -119,7 +119,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['base/crc32c.ts', 'node:zlib', 'synchronous and pure'],
   ['libraries/client/group/metadata-json.ts', 'node:zlib', 'synchronous and pure'],
   ['libraries/streams/stores/pending.ts', 'node:v8', 'serializes values that have no codec'],
-  ['libraries/streams/process.ts', '*', 'the host name and the cache directory'],
+  ['libraries/streams/run/process.ts', '*', 'the host name and the cache directory'],
   ['libraries/client/options/signals.ts', '*', 'handles process signals'],
   ['libraries/client/consume/attempt.ts', 'node:async_hooks', 'finds the running attempt: no I/O'],
   [

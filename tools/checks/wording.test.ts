@@ -25,7 +25,7 @@ const DECODERS: Readonly<Record<string, readonly [lines: number, origin: string]
   'libraries/client/admin/stream-topics.ts': [1, 'a stored topology'],
   'libraries/client/options/connection-errors.ts': [1, 'Node.js and OpenSSL'],
   'libraries/schemas/json-text.ts': [1, 'V8'],
-  'libraries/streams/topology.ts': [1, 'a stored topology'],
+  'libraries/streams/release/topology.ts': [1, 'a stored topology'],
   'node/backup/catalog.ts': [1, 'a stored catalog'],
   'node/health/rules/rebalance-storm.ts': [1, "a client's reason for leaving its group"],
   'proto/mixed-links.ts': [2, 'Node.js and OpenSSL'],
@@ -36,7 +36,7 @@ const DECODERS: Readonly<Record<string, readonly [lines: number, origin: string]
 const FIXED: readonly (readonly [path: string, ...phrases: string[]])[] = [
   ['cli/server/systemd.ts', "'Starting'"],
   [
-    'libraries/streams/topology.ts',
+    'libraries/streams/release/topology.ts',
     '` from $',
     "' and '",
     '`the changes of a table$',
@@ -57,7 +57,7 @@ const FIXED: readonly (readonly [path: string, ...phrases: string[]])[] = [
     "'a table'",
   ],
   ['libraries/streams/stores/foreign-records.ts', "'whole rows'"],
-  ['libraries/streams/stored-topology.ts', "'a start at the end'"],
+  ['libraries/streams/release/stored-topology.ts', "'a start at the end'"],
   ['libraries/streams/time/calendar.ts', '}s in $'],
   [
     'libraries/streams/flow/derived-tables.ts',

@@ -7,7 +7,7 @@ import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { partitionForKey } from '../../../libraries/client/partitioner.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { app, json, string, topic } from '../../../libraries/streams/app.ts'
-import { Run } from '../../../libraries/streams/run.ts'
+import { Run } from '../../../libraries/streams/run/run.ts'
 import { Operated } from '../scenarios/operated-cluster.ts'
 
 export const PARTITIONS = 6

@@ -1,7 +1,7 @@
 /**
  * Rejects the admin operations that would separate the state of an odradek/streams application
  * from its offsets or partitions. An application that ACLs hide is not found, and then stops by
- * itself (libraries/streams/checkpoints.ts).
+ * itself (libraries/streams/release/checkpoints.ts).
  */
 import { UserError } from '../../../base/errors.ts'
 import { commandOf } from '../../../base/shell-command.ts'

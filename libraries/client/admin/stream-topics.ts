@@ -32,7 +32,7 @@ export interface Checkpoint {
   readonly ownId: string
 }
 
-/** An operator that an application has or has had (libraries/streams/topology.ts). */
+/** An operator that an application has or has had (libraries/streams/release/topology.ts). */
 interface Operator {
   readonly form: string
   readonly keys: string

@@ -3,9 +3,10 @@
  * Releases up to 0.2.0 stored a key as its producer had written it, and those up to 0.7.0 went on
  * doing so in a store that had such keys.
  */
+
+import { rejectDuplicate } from '../release/task-stores.ts'
 import type { Store } from '../stores/store.ts'
 import { sourceOf } from '../stores/store-form.ts'
-import { rejectDuplicate } from '../task-stores.ts'
 import { canBeMoved, isTaken, spellingsIn } from './spellings.ts'
 import type { Migration, OpenStore, Step } from './step.ts'
 

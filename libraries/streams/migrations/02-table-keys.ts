@@ -3,9 +3,10 @@
  * Release 0.2.0 filled a new changelog with the keys of the table's topic as they were written, so
  * that no lookup or update found those rows.
  */
+
+import { hasCurrentChangelog, rejectDuplicate } from '../release/task-stores.ts'
 import type { CommittedStore } from '../state/committed-store.ts'
 import type { Store } from '../stores/store.ts'
-import { hasCurrentChangelog, rejectDuplicate } from '../task-stores.ts'
 import { canBeMoved, isTaken, spellingsIn } from './spellings.ts'
 import type { Migration, Step } from './step.ts'
 

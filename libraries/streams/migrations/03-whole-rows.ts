@@ -5,11 +5,11 @@
  */
 import { bytesOf } from '../../../base/byte-text.ts'
 import type { Node, Source } from '../graph/graph.ts'
+import { hasCurrentChangelog } from '../release/task-stores.ts'
 import type { StoredValue } from '../state/committed-store.ts'
 import { isRowCodec } from '../stores/foreign-records.ts'
 import { notReadyIn } from '../stores/schema-codecs.ts'
 import type { Store } from '../stores/store.ts'
-import { hasCurrentChangelog } from '../task-stores.ts'
 import type { Migration, Step } from './step.ts'
 
 export const wholeRows: Step = {

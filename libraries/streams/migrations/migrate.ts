@@ -8,7 +8,7 @@
 import { crc32c } from '../../../base/crc32c.ts'
 import type { Definition } from '../graph/definition.ts'
 import type { Position } from '../partition.ts'
-import { storesWith } from '../task-stores.ts'
+import { storesWith } from '../release/task-stores.ts'
 import { handlerKeys } from './01-handler-keys.ts'
 import { tableKeys } from './02-table-keys.ts'
 import { wholeRows } from './03-whole-rows.ts'

@@ -13,8 +13,8 @@ import { recordsOfBlock } from '../flow/joins/join-blocks.ts'
 import type { Definition } from '../graph/definition.ts'
 import type { LoadedStore, Node } from '../graph/graph.ts'
 import type { Position } from '../partition.ts'
+import { type StoreAccess, storesWith } from '../release/task-stores.ts'
 import { CLOCK_KEY, PREFIX, TIME_BYTES, UINT32_BYTES, uint32At } from '../state/layout.ts'
-import { type StoreAccess, storesWith } from '../task-stores.ts'
 
 type Stores = ReadonlyMap<string, LoadedStore>
 

@@ -2,11 +2,11 @@
 import { bytesOf } from '../../../base/byte-text.ts'
 import type { Definition } from '../graph/definition.ts'
 import { keyOf, type Output, type Position } from '../partition.ts'
+import type { StoreAccess } from '../release/task-stores.ts'
 import type { CommittedStore, StoredValue, StoreSource } from '../state/committed-store.ts'
 import { topicSourceOf } from '../stores/foreign-records.ts'
 import type { Store } from '../stores/store.ts'
 import { CHANGE_BYTES } from '../stores/store-cache.ts'
-import type { StoreAccess } from '../task-stores.ts'
 import type { MigrationNotes } from './notes.ts'
 
 export interface MigrationAccess extends StoreAccess {

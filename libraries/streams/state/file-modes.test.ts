@@ -5,7 +5,7 @@ import { RealDisk } from '../../../base/real/disk.ts'
 import { realRandom } from '../../../base/real/random.ts'
 import { skip } from '../../../base/testing/skip.ts'
 import { until } from '../../../base/testing/until.ts'
-import { Identity } from '../identity.ts'
+import { Identity } from '../run/identity.ts'
 
 describe('libraries/streams/state/file-modes', () => {
   it('closes all stores of its application to other users', async function () {

@@ -37,20 +37,20 @@ import { ROW_BYTES_MIN, rowTopicsOf } from '../graph/topics.ts'
 import { checkRounded } from '../migrations/rounded-state.ts'
 import type { Position } from '../partition.ts'
 import { PartitionMap } from '../partition-map.ts'
-import type { StartOptions } from '../running.ts'
-import type { StoreSource } from '../state/committed-store.ts'
-import { MemoryStore } from '../state/memory-store.ts'
-import type { Store } from '../stores/store.ts'
-import { loadStores } from '../task-stores.ts'
-import type { StoresOf } from '../tasks/queries.ts'
-import { Tasks } from '../tasks/task-manager.ts'
+import { loadStores } from '../release/task-stores.ts'
 import {
   checkLeftovers,
   compareTopology,
   stateTopicsOf,
   type Topology,
   topologyTopicOf,
-} from '../topology.ts'
+} from '../release/topology.ts'
+import type { StartOptions } from '../running.ts'
+import type { StoreSource } from '../state/committed-store.ts'
+import { MemoryStore } from '../state/memory-store.ts'
+import type { Store } from '../stores/store.ts'
+import type { StoresOf } from '../tasks/queries.ts'
+import { Tasks } from '../tasks/task-manager.ts'
 import { VirtualClock } from './virtual-clock.ts'
 
 export interface DriverOptions {

@@ -4,16 +4,16 @@
  *
  * Invariant: this module only reads. It neither ends nor waits for the transactions of others.
  */
-import type { Cluster } from '../client/cluster.ts'
-import { changelogOf, type Definition } from './graph/definition.ts'
-import type { Position } from './partition.ts'
-import { committedPositions } from './predecessors.ts'
-import { TopicChangelog } from './state/changelog.ts'
-import { FirstRows } from './state/first-rows.ts'
-import { type Probe, ROWS_MAX, RowSample } from './stores/row-sample.ts'
-import type { SchemaWaiter } from './stores/schema-codecs.ts'
-import type { Store } from './stores/store.ts'
-import { sourceOf } from './stores/store-form.ts'
+import type { Cluster } from '../../client/cluster.ts'
+import { changelogOf, type Definition } from '../graph/definition.ts'
+import type { Position } from '../partition.ts'
+import { committedPositions } from '../predecessors.ts'
+import { TopicChangelog } from '../state/changelog.ts'
+import { FirstRows } from '../state/first-rows.ts'
+import { type Probe, ROWS_MAX, RowSample } from '../stores/row-sample.ts'
+import type { SchemaWaiter } from '../stores/schema-codecs.ts'
+import type { Store } from '../stores/store.ts'
+import { sourceOf } from '../stores/store-form.ts'
 import { compareSample, probesOf } from './task-stores.ts'
 
 /** How often a partition is compared, if its owner always commits at the wrong moment. */

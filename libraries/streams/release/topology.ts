@@ -3,19 +3,19 @@
  * be compared with the one before it.
  */
 
-import type { UserError } from '../../base/errors.ts'
-import { commandOf } from '../../base/shell-command.ts'
-import { conflict } from '../client/admin/stream-apps.ts'
-import { isRepartitionTopic } from '../client/admin/stream-topics.ts'
-import { isExact } from '../client/topics/own-key.ts'
-import { type Doubt, operatorOf, rejectDoubts } from './doubts.ts'
-import { ROW_CHANGES } from './flow/tables/table.ts'
-import { Dataflow, reachable } from './graph/dataflow.ts'
-import { changelogOf, type Definition, inputsOf } from './graph/definition.ts'
-import type { HeldWork, Node } from './graph/graph.ts'
-import { declaredIn } from './graph/partitioners.ts'
-import type { Position } from './partition.ts'
-import { formOf } from './stores/store-form.ts'
+import type { UserError } from '../../../base/errors.ts'
+import { commandOf } from '../../../base/shell-command.ts'
+import { conflict } from '../../client/admin/stream-apps.ts'
+import { isRepartitionTopic } from '../../client/admin/stream-topics.ts'
+import { isExact } from '../../client/topics/own-key.ts'
+import { type Doubt, operatorOf, rejectDoubts } from '../doubts.ts'
+import { ROW_CHANGES } from '../flow/tables/table.ts'
+import { Dataflow, reachable } from '../graph/dataflow.ts'
+import { changelogOf, type Definition, inputsOf } from '../graph/definition.ts'
+import type { HeldWork, Node } from '../graph/graph.ts'
+import { declaredIn } from '../graph/partitioners.ts'
+import type { Position } from '../partition.ts'
+import { formOf } from '../stores/store-form.ts'
 
 export interface OperatorState {
   /** What the entries of its store mean. A release must not change this. */

@@ -4,14 +4,14 @@
  * other's state needs, both would write the same store, or one would fill a topic that no one
  * reads.
  */
-import { describeGroup } from '../client/admin/groups.ts'
-import { remoteRequests } from '../client/admin/requests.ts'
-import { conflict } from '../client/admin/stream-apps.ts'
-import { isRepartitionTopic, isTable } from '../client/admin/stream-topics.ts'
-import type { Cluster } from '../client/cluster.ts'
-import type { Log } from '../client/observe/log.ts'
-import { type Definition, inputsOf } from './graph/definition.ts'
-import { PENDING_FORM } from './stores/store-form.ts'
+import { describeGroup } from '../../client/admin/groups.ts'
+import { remoteRequests } from '../../client/admin/requests.ts'
+import { conflict } from '../../client/admin/stream-apps.ts'
+import { isRepartitionTopic, isTable } from '../../client/admin/stream-topics.ts'
+import type { Cluster } from '../../client/cluster.ts'
+import type { Log } from '../../client/observe/log.ts'
+import { type Definition, inputsOf } from '../graph/definition.ts'
+import { PENDING_FORM } from '../stores/store-form.ts'
 import type { OperatorState, Topology } from './topology.ts'
 
 const POLL_MS = 500

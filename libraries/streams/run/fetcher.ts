@@ -1,16 +1,16 @@
 /** Fetches the open partitions of an instance, as far as their buffers have room. */
 
-import type { FetchedBatches } from '../client/fetched-batches.ts'
+import type { FetchedBatches } from '../../client/fetched-batches.ts'
 import {
   type PartitionEnd,
   Fetcher as PartitionFetcher,
   type Truncation,
-} from '../client/fetcher.ts'
-import { outOfRange } from './error-messages.ts'
-import { keyOf, type TopicPartition } from './partition.ts'
-import { committedPositions } from './predecessors.ts'
+} from '../../client/fetcher.ts'
+import { outOfRange } from '../error-messages.ts'
+import { keyOf, type TopicPartition } from '../partition.ts'
+import { committedPositions } from '../predecessors.ts'
+import type { Input } from '../tasks/input.ts'
 import { QUIET_MS, type RunContext } from './run-context.ts'
-import type { Input } from './tasks/input.ts'
 
 const FULL_PAUSE_MS = 10
 /** Kept short, because a partition that has room again must wait for its broker's next fetch. */

@@ -3,7 +3,7 @@
  * in that order for at-least-once.
  */
 
-import { UserError } from '../../base/errors.ts'
+import { UserError } from '../../../base/errors.ts'
 import {
   FENCED_INSTANCE_ID,
   ILLEGAL_GENERATION,
@@ -15,17 +15,17 @@ import {
   TRANSACTION_ABORTABLE,
   UNKNOWN_MEMBER_ID,
   UNKNOWN_PRODUCER_ID,
-} from '../../base/wire/errors.ts'
-import { KafkaError } from '../client/errors.ts'
-import type { GroupMember } from '../client/group-member.ts'
-import { Producer } from '../client/producer.ts'
-import { isTransient } from '../client/retry.ts'
-import { TransactionalProducer } from '../client/transactional-producer.ts'
-import type { Checkpoints } from './checkpoints.ts'
-import { unwritable } from './error-messages.ts'
-import { changelogOf } from './graph/definition.ts'
-import { metadataOf } from './offset-metadata.ts'
-import type { Outcome, Output, Position } from './partition.ts'
+} from '../../../base/wire/errors.ts'
+import { KafkaError } from '../../client/errors.ts'
+import type { GroupMember } from '../../client/group-member.ts'
+import { Producer } from '../../client/producer.ts'
+import { isTransient } from '../../client/retry.ts'
+import { TransactionalProducer } from '../../client/transactional-producer.ts'
+import { unwritable } from '../error-messages.ts'
+import { changelogOf } from '../graph/definition.ts'
+import { metadataOf } from '../offset-metadata.ts'
+import type { Outcome, Output, Position } from '../partition.ts'
+import type { Checkpoints } from '../release/checkpoints.ts'
 import type { RunContext } from './run-context.ts'
 
 export interface Committer {

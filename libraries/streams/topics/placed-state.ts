@@ -7,26 +7,26 @@
  * includes the unread rows of a table, whose lookups another process would miss and commit.
  */
 
-import { bytesOf } from '../../base/byte-text.ts'
-import { lookUpRanges } from '../client/admin/offset-lookup.ts'
-import { remoteRequests } from '../client/admin/requests.ts'
-import type { Cluster } from '../client/cluster.ts'
-import { recordsOfBlock } from './flow/joins/join-blocks.ts'
-import { reachable } from './graph/dataflow.ts'
-import type { Definition } from './graph/definition.ts'
-import type { Node, Part } from './graph/graph.ts'
+import { bytesOf } from '../../../base/byte-text.ts'
+import { lookUpRanges } from '../../client/admin/offset-lookup.ts'
+import { remoteRequests } from '../../client/admin/requests.ts'
+import type { Cluster } from '../../client/cluster.ts'
+import { recordsOfBlock } from '../flow/joins/join-blocks.ts'
+import { reachable } from '../graph/dataflow.ts'
+import type { Definition } from '../graph/definition.ts'
+import type { Node, Part } from '../graph/graph.ts'
 import {
   declaredIn,
   meetingRepartitioned,
   type PartitionerName,
   partitionBy,
-} from './graph/partitioners.ts'
-import { TopicChangelog } from './state/changelog.ts'
-import { CLOCK_KEY, PREFIX, UINT32_BYTES, uint32At } from './state/layout.ts'
-import { querySourceOf, rewriterOf } from './stores/foreign-records.ts'
-import type { SchemaWaiter } from './stores/schema-codecs.ts'
-import type { Store } from './stores/store.ts'
-import { sourceOf } from './stores/store-form.ts'
+} from '../graph/partitioners.ts'
+import { TopicChangelog } from '../state/changelog.ts'
+import { CLOCK_KEY, PREFIX, UINT32_BYTES, uint32At } from '../state/layout.ts'
+import { querySourceOf, rewriterOf } from '../stores/foreign-records.ts'
+import type { SchemaWaiter } from '../stores/schema-codecs.ts'
+import type { Store } from '../stores/store.ts'
+import { sourceOf } from '../stores/store-form.ts'
 
 export const PLACEMENT_NOTE = 'placement '
 /** The limit on the misplaced keys that a scan remembers, in case their tombstones follow. */

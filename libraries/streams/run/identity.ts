@@ -3,11 +3,11 @@
  * after a restart on the same host. It is stored in ROOT/APP/processes/N.json, using the first N
  * that no running process has locked.
  */
-import type { Disk, DiskLock } from '../../base/disk.ts'
-import { StorageError } from '../../base/errors.ts'
-import type { Random } from '../../base/random.ts'
-import type { TopicPartition } from './partition.ts'
-import { releaseLock } from './state/state-directories.ts'
+import type { Disk, DiskLock } from '../../../base/disk.ts'
+import { StorageError } from '../../../base/errors.ts'
+import type { Random } from '../../../base/random.ts'
+import type { TopicPartition } from '../partition.ts'
+import { releaseLock } from '../state/state-directories.ts'
 
 export interface IdentityDeps {
   readonly disk: Disk

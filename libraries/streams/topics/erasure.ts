@@ -2,13 +2,13 @@
  * Gives internal topics the `max.compaction.lag.ms` of the topics whose records reach them, so that
  * an erased key does not outlive that deadline in the application's copies.
  */
-import { UserError } from '../../base/errors.ts'
-import { commandOf } from '../../base/shell-command.ts'
-import { topicSetting } from '../client/admin/topic-setting.ts'
-import type { Cluster } from '../client/cluster.ts'
-import { Dataflow, reachable } from './graph/dataflow.ts'
-import { changelogOf, type Definition } from './graph/definition.ts'
-import type { Node } from './graph/graph.ts'
+import { UserError } from '../../../base/errors.ts'
+import { commandOf } from '../../../base/shell-command.ts'
+import { topicSetting } from '../../client/admin/topic-setting.ts'
+import type { Cluster } from '../../client/cluster.ts'
+import { Dataflow, reachable } from '../graph/dataflow.ts'
+import { changelogOf, type Definition } from '../graph/definition.ts'
+import type { Node } from '../graph/graph.ts'
 import { trySetting } from './internal-topic.ts'
 
 const LAG = 'max.compaction.lag.ms'

@@ -4,19 +4,26 @@
  * global tables. The other loops keep no state: they poll for what the tasks need to know.
  */
 
-import { within } from '../../base/clock.ts'
-import { messageOf } from '../../base/errors.ts'
-import { PrometheusMetrics } from '../../base/real/exposition.ts'
-import { RepeatedLine } from '../../base/repeated-line.ts'
-import type { Cluster } from '../client/cluster.ts'
-import { isTransient } from '../client/retry.ts'
-import { TableReader } from '../client/table/table-reader.ts'
+import { within } from '../../../base/clock.ts'
+import { messageOf } from '../../../base/errors.ts'
+import { PrometheusMetrics } from '../../../base/real/exposition.ts'
+import { RepeatedLine } from '../../../base/repeated-line.ts'
+import type { Cluster } from '../../client/cluster.ts'
+import { isTransient } from '../../client/retry.ts'
+import { TableReader } from '../../client/table/table-reader.ts'
+import { isUnknownTopic, missingInput, withExplanation } from '../error-messages.ts'
+import type { Definition } from '../graph/definition.ts'
+import { committedPositions } from '../predecessors.ts'
+import { Checkpoints } from '../release/checkpoints.ts'
+import { StoredTopology } from '../release/stored-topology.ts'
+import type { AppHealth } from '../running.ts'
+import { StateError } from '../state-error.ts'
+import type { Queries, Remote } from '../tasks/queries.ts'
+import { Tasks } from '../tasks/task-manager.ts'
+import { Spill } from '../time/spill.ts'
+import { TopicIds, TopicWatch } from '../topics/topic-watch.ts'
 import { Assignment } from './assignment.ts'
-import { Checkpoints } from './checkpoints.ts'
-import { isUnknownTopic, missingInput, withExplanation } from './error-messages.ts'
-import type { Definition } from './graph/definition.ts'
 import { AppMetrics, familiesOf } from './metrics.ts'
-import { committedPositions } from './predecessors.ts'
 import {
   OUTAGE_MS_MAX,
   type Phase,
@@ -24,13 +31,6 @@ import {
   type RunContext,
   type RunOptions,
 } from './run-context.ts'
-import type { AppHealth } from './running.ts'
-import { StateError } from './state-error.ts'
-import { StoredTopology } from './stored-topology.ts'
-import type { Queries, Remote } from './tasks/queries.ts'
-import { Tasks } from './tasks/task-manager.ts'
-import { Spill } from './time/spill.ts'
-import { TopicIds, TopicWatch } from './topic-watch.ts'
 
 const RETRY_MS = 10
 const LAST_COMMIT_MS = 5000

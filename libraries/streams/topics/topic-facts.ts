@@ -1,16 +1,16 @@
 /** What the tasks need to know about the topics: size limits, retention and partitioners. */
 
-import { topicExists } from '../client/admin/setup.ts'
-import { topicSetting } from '../client/admin/topic-setting.ts'
-import type { Cluster } from '../client/cluster.ts'
-import type { FetchedBatches } from '../client/fetched-batches.ts'
-import { changelogOf, type Definition, inputsOf, needsChangelog } from './graph/definition.ts'
-import { type PartitionerName, placedTopicsOf } from './graph/partitioners.ts'
-import { internalTopicsOf, ROW_BYTES_MIN, rowTopicsOf, type TopicFacts } from './graph/topics.ts'
+import { topicExists } from '../../client/admin/setup.ts'
+import { topicSetting } from '../../client/admin/topic-setting.ts'
+import type { Cluster } from '../../client/cluster.ts'
+import type { FetchedBatches } from '../../client/fetched-batches.ts'
+import { changelogOf, type Definition, inputsOf, needsChangelog } from '../graph/definition.ts'
+import { type PartitionerName, placedTopicsOf } from '../graph/partitioners.ts'
+import { internalTopicsOf, ROW_BYTES_MIN, rowTopicsOf, type TopicFacts } from '../graph/topics.ts'
+import type { Store } from '../stores/store.ts'
 import { trySetting } from './internal-topic.ts'
 import { PartitionerChoice } from './partitioner-choice.ts'
 import type { PlacementDeps } from './placed-state.ts'
-import type { Store } from './stores/store.ts'
 
 /** Kafka's default `max.message.bytes`. */
 const DEFAULT_MAX_BYTES = 1_048_588

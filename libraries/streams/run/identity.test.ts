@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { SimWorld } from '../../base/sim/world.ts'
+import { SimWorld } from '../../../base/sim/world.ts'
 import { Identity } from './identity.ts'
 
 describe('libraries/streams/identity', () => {

@@ -1,11 +1,11 @@
 /** The Prometheus metrics of an application. Recording a value costs only a field increment. */
 
-import { Histogram, type MetricFamily, SECONDS_BUCKETS } from '../../base/metrics.ts'
-import type { Block } from '../client/keep-alive/monitor.ts'
-import type { Calls } from './flow/calls/calls.ts'
-import type { Outcome } from './partition.ts'
-import type { Drops } from './tasks/drops.ts'
-import type { Input } from './tasks/input.ts'
+import { Histogram, type MetricFamily, SECONDS_BUCKETS } from '../../../base/metrics.ts'
+import type { Block } from '../../client/keep-alive/monitor.ts'
+import type { Calls } from '../flow/calls/calls.ts'
+import type { Outcome } from '../partition.ts'
+import type { Drops } from '../tasks/drops.ts'
+import type { Input } from '../tasks/input.ts'
 
 /** A counter with one label. */
 class Tally<K extends string = string> {

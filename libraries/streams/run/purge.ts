@@ -3,16 +3,16 @@
  * unlimited retention, because a broker would compare event time with its own clock.
  */
 
-import { POLICY_VIOLATION, TOPIC_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
-import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
-import { check, hasCode } from '../client/errors.ts'
-import type { Log } from '../client/observe/log.ts'
-import type { TopicPartition } from './partition.ts'
+import { POLICY_VIOLATION, TOPIC_AUTHORIZATION_FAILED } from '../../../base/wire/errors.ts'
+import { deleteRecords } from '../../../base/wire/messages/21-delete-records.ts'
+import { check, hasCode } from '../../client/errors.ts'
+import type { Log } from '../../client/observe/log.ts'
+import type { TopicPartition } from '../partition.ts'
+import { stateFetcher } from '../state/changelog.ts'
+import { timeAt } from '../state/layout.ts'
+import type { Store } from '../stores/store.ts'
+import { Warnings } from '../tasks/warnings.ts'
 import type { RunContext } from './run-context.ts'
-import { stateFetcher } from './state/changelog.ts'
-import { timeAt } from './state/layout.ts'
-import type { Store } from './stores/store.ts'
-import { Warnings } from './tasks/warnings.ts'
 
 const PURGE_EVERY_MS = 30_000
 /**

@@ -1,8 +1,8 @@
 /** Creates or checks a changelog or repartition topic, whatever the broker's defaults are. */
 
-import { UserError } from '../../base/errors.ts'
-import { commandOf } from '../../base/shell-command.ts'
-import { remoteRequests } from '../client/admin/requests.ts'
+import { UserError } from '../../../base/errors.ts'
+import { commandOf } from '../../../base/shell-command.ts'
+import { remoteRequests } from '../../client/admin/requests.ts'
 import {
   type Configs,
   createTopic,
@@ -12,11 +12,11 @@ import {
   topicExists,
   UNLIMITED,
   writeConfigs,
-} from '../client/admin/setup.ts'
-import { readMeaning } from '../client/admin/topic-setting.ts'
-import type { Cluster } from '../client/cluster.ts'
-import { hasCode } from '../client/errors.ts'
-import type { OwnTopic } from './graph/topics.ts'
+} from '../../client/admin/setup.ts'
+import { readMeaning } from '../../client/admin/topic-setting.ts'
+import type { Cluster } from '../../client/cluster.ts'
+import { hasCode } from '../../client/errors.ts'
+import type { OwnTopic } from '../graph/topics.ts'
 
 /** A timestamp is an event time, and only the application knows which records it still needs. */
 const REQUIRED: Configs = { 'message.timestamp.type': 'CreateTime', ...UNLIMITED }

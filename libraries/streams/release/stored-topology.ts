@@ -1,17 +1,16 @@
 /** Keeps the description of an application in the cluster, and checks each release against it. */
 
-import { bytesOf } from '../../base/byte-text.ts'
-import { TOPIC_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
-import { ZERO_UUID } from '../../base/wire/schema.ts'
-import { topicExists } from '../client/admin/setup.ts'
-import { conflict } from '../client/admin/stream-apps.ts'
-import { CHECKPOINTS, isRepartitionTopic } from '../client/admin/stream-topics.ts'
-import type { Cluster } from '../client/cluster.ts'
-import { hasCode } from '../client/errors.ts'
-import { Producer } from '../client/producer.ts'
-import type { Checkpoints } from './checkpoints.ts'
-import { lostTopic } from './error-messages.ts'
-import { isDeclared } from './graph/dataflow.ts'
+import { bytesOf } from '../../../base/byte-text.ts'
+import { TOPIC_AUTHORIZATION_FAILED } from '../../../base/wire/errors.ts'
+import { ZERO_UUID } from '../../../base/wire/schema.ts'
+import { topicExists } from '../../client/admin/setup.ts'
+import { conflict } from '../../client/admin/stream-apps.ts'
+import { CHECKPOINTS, isRepartitionTopic } from '../../client/admin/stream-topics.ts'
+import type { Cluster } from '../../client/cluster.ts'
+import { hasCode } from '../../client/errors.ts'
+import { Producer } from '../../client/producer.ts'
+import { lostTopic } from '../error-messages.ts'
+import { isDeclared } from '../graph/dataflow.ts'
 import {
   type Definition,
   hasState,
@@ -19,21 +18,22 @@ import {
   isPinned,
   sourcesOf,
   startAtOf,
-} from './graph/definition.ts'
-import { internalTopicsOf } from './graph/topics.ts'
+} from '../graph/definition.ts'
+import { internalTopicsOf } from '../graph/topics.ts'
+import type { Output, Position, TopicPartition } from '../partition.ts'
+import { committedPositions, type GroupPosition } from '../predecessors.ts'
+import { stateFetcher, TopicChangelog } from '../state/changelog.ts'
+import { StateError } from '../state-error.ts'
+import type { SchemaWaiter } from '../stores/schema-codecs.ts'
+import { RecordQueue } from '../tasks/record-queue.ts'
+import { isWatermark } from '../time/reports.ts'
+import { stampOf } from '../time/stamp-headers.ts'
+import { prepareInternalTopic } from '../topics/internal-topic.ts'
+import { PLACEMENT_NOTE } from '../topics/placed-state.ts'
+import { partitionsOfMade } from '../topics/topic-setup.ts'
+import type { Checkpoints } from './checkpoints.ts'
 import { awaitHandover, changedOperators, type HandoverOptions } from './handover.ts'
-import { prepareInternalTopic } from './internal-topic.ts'
-import type { Output, Position, TopicPartition } from './partition.ts'
-import { PLACEMENT_NOTE } from './placed-state.ts'
-import { committedPositions, type GroupPosition } from './predecessors.ts'
 import { checkFunctions } from './release-check.ts'
-import { stateFetcher, TopicChangelog } from './state/changelog.ts'
-import { StateError } from './state-error.ts'
-import type { SchemaWaiter } from './stores/schema-codecs.ts'
-import { RecordQueue } from './tasks/record-queue.ts'
-import { isWatermark } from './time/reports.ts'
-import { stampOf } from './time/stamp-headers.ts'
-import { partitionsOfMade } from './topic-setup.ts'
 import {
   addedFollowersOf,
   checkLeftovers,

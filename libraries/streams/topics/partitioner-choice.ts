@@ -5,24 +5,24 @@
  * they do, and if there are none, the partitioner is one that fits the state.
  */
 
-import { bytesOf, textOf } from '../../base/byte-text.ts'
-import type { UserError } from '../../base/errors.ts'
-import { conflict } from '../client/admin/stream-apps.ts'
-import type { Cluster } from '../client/cluster.ts'
-import { BatchReader, type FetchedBatches } from '../client/fetched-batches.ts'
-import { Fetcher } from '../client/fetcher.ts'
-import { ownKeyOf } from '../client/topics/own-key.ts'
-import { operatorOf } from './doubts.ts'
-import { type Node, type Part, type Source, topicsOf } from './graph/graph.ts'
+import { bytesOf, textOf } from '../../../base/byte-text.ts'
+import type { UserError } from '../../../base/errors.ts'
+import { conflict } from '../../client/admin/stream-apps.ts'
+import type { Cluster } from '../../client/cluster.ts'
+import { BatchReader, type FetchedBatches } from '../../client/fetched-batches.ts'
+import { Fetcher } from '../../client/fetcher.ts'
+import { ownKeyOf } from '../../client/topics/own-key.ts'
+import { operatorOf } from '../doubts.ts'
+import { type Node, type Part, type Source, topicsOf } from '../graph/graph.ts'
 import {
   declaredIn,
   type PartitionerName,
   partitionBy,
   statefulSourcesOf,
-} from './graph/partitioners.ts'
+} from '../graph/partitioners.ts'
+import { StateError } from '../state-error.ts'
+import { remedyOf, wrongPartition } from '../tasks/key-check.ts'
 import { PlacedState, type PlacementDeps, type StoredNotes } from './placed-state.ts'
-import { StateError } from './state-error.ts'
-import { remedyOf, wrongPartition } from './tasks/key-check.ts'
 
 /** The number of distinct keys to sample, enough to make a chance match unlikely. */
 const SAMPLE_KEYS = 12

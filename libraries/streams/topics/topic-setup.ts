@@ -1,18 +1,18 @@
 /** Validates an application's topics and creates its internal topics. */
 
-import { createDeadLetterTopic, topicExists } from '../client/admin/setup.ts'
-import { ANY_ADVICE, conflict, KEY_BY_ADVICE } from '../client/admin/stream-apps.ts'
-import { CHECKPOINTS_SUFFIX } from '../client/admin/stream-topics.ts'
-import { hasHiddenSettings } from '../client/admin/topic-setting.ts'
-import type { Cluster, TopicOptions } from '../client/cluster.ts'
+import { createDeadLetterTopic, topicExists } from '../../client/admin/setup.ts'
+import { ANY_ADVICE, conflict, KEY_BY_ADVICE } from '../../client/admin/stream-apps.ts'
+import { CHECKPOINTS_SUFFIX } from '../../client/admin/stream-topics.ts'
+import { hasHiddenSettings } from '../../client/admin/topic-setting.ts'
+import type { Cluster, TopicOptions } from '../../client/cluster.ts'
+import { isUnknownTopic, missingTopic } from '../error-messages.ts'
+import { type Definition, hasState } from '../graph/definition.ts'
+import { declaredIn } from '../graph/partitioners.ts'
+import { internalTopicsOf, ownTopics, rowTopicsOf } from '../graph/topics.ts'
+import { StateError } from '../state-error.ts'
+import type { Store } from '../stores/store.ts'
 import { deadlinesOf } from './erasure.ts'
-import { isUnknownTopic, missingTopic } from './error-messages.ts'
-import { type Definition, hasState } from './graph/definition.ts'
-import { declaredIn } from './graph/partitioners.ts'
-import { internalTopicsOf, ownTopics, rowTopicsOf } from './graph/topics.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
-import { StateError } from './state-error.ts'
-import type { Store } from './stores/store.ts'
 
 /** Kafka's default limit on a request, so that it is not below the broker's limit on a record. */
 const ANY_SIZE = { 'max.message.bytes': String(100 * 1024 * 1024) }

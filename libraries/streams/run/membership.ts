@@ -3,16 +3,16 @@
  * continues to fetch, process and commit.
  */
 
-import { ClassicMembership, type ClassicOptions } from '../client/group/classic-membership.ts'
-import type { Holder } from '../client/group/membership.ts'
-import type { GroupMember } from '../client/group-member.ts'
-import type { KeepAlive } from '../client/keep-alive/keep-alive.ts'
-import { blockMessage } from '../client/keep-alive/monitor.ts'
+import { ClassicMembership, type ClassicOptions } from '../../client/group/classic-membership.ts'
+import type { Holder } from '../../client/group/membership.ts'
+import type { GroupMember } from '../../client/group-member.ts'
+import type { KeepAlive } from '../../client/keep-alive/keep-alive.ts'
+import { blockMessage } from '../../client/keep-alive/monitor.ts'
+import { type Definition, inputsOf } from '../graph/definition.ts'
+import { topicsOf } from '../graph/graph.ts'
+import type { TopicPartition } from '../partition.ts'
 import { Fence } from './fence.ts'
-import { type Definition, inputsOf } from './graph/definition.ts'
-import { topicsOf } from './graph/graph.ts'
 import { Identity } from './identity.ts'
-import type { TopicPartition } from './partition.ts'
 import { OUTAGE_MS_MAX, type RunContext } from './run-context.ts'
 import { isPassing, processIdOf, TaskAssignor } from './task-assignor.ts'
 

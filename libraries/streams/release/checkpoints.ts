@@ -6,23 +6,23 @@
  * before the offsets with which they are compared, so a concurrent commit cannot seem a rewind.
  */
 
-import { bytesOf } from '../../base/byte-text.ts'
-import { commandOf } from '../../base/shell-command.ts'
-import { ZERO_UUID } from '../../base/wire/schema.ts'
-import { CHOSEN, TRUNCATED } from '../client/admin/stream-apps.ts'
+import { bytesOf } from '../../../base/byte-text.ts'
+import { commandOf } from '../../../base/shell-command.ts'
+import { ZERO_UUID } from '../../../base/wire/schema.ts'
+import { CHOSEN, TRUNCATED } from '../../client/admin/stream-apps.ts'
 import {
   CHECKPOINTS_SUFFIX,
   type Checkpoint,
   isOwnMetadata,
   isRepartitionTopic,
-} from '../client/admin/stream-topics.ts'
-import type { Cluster } from '../client/cluster.ts'
-import type { CommittedPosition } from '../client/group/offsets.ts'
-import { type Definition, hasState, sourcesOf } from './graph/definition.ts'
-import { metadataOf, progressIn, transactionalIdIn } from './offset-metadata.ts'
-import { keyOf, type Output, type Position, type TopicPartition } from './partition.ts'
-import { TopicChangelog } from './state/changelog.ts'
-import { StateError } from './state-error.ts'
+} from '../../client/admin/stream-topics.ts'
+import type { Cluster } from '../../client/cluster.ts'
+import type { CommittedPosition } from '../../client/group/offsets.ts'
+import { type Definition, hasState, sourcesOf } from '../graph/definition.ts'
+import { metadataOf, progressIn, transactionalIdIn } from '../offset-metadata.ts'
+import { keyOf, type Output, type Position, type TopicPartition } from '../partition.ts'
+import { TopicChangelog } from '../state/changelog.ts'
+import { StateError } from '../state-error.ts'
 
 /** What a group has for a partition. */
 export type Found = TopicPartition & Pick<CommittedPosition, 'offset' | 'metadata'>

@@ -7,8 +7,8 @@
  * Invariant: the assignment depends only on the members' subscriptions, not on their order.
  */
 
-import { compile } from '../../base/wire/compile.ts'
-import { array, bool, int16, int32, string, struct } from '../../base/wire/schema.ts'
+import { compile } from '../../../base/wire/compile.ts'
+import { array, bool, int16, int32, string, struct } from '../../../base/wire/schema.ts'
 import {
   type Assigned,
   type Assignor,
@@ -16,8 +16,8 @@ import {
   encodeSubscription,
   type JoinedMember,
   type Share,
-} from '../client/assignor.ts'
-import { keyOf } from './partition.ts'
+} from '../../client/assignor.ts'
+import { keyOf } from '../partition.ts'
 
 export interface TaskAssignorOptions {
   /** Identifies this instance, and survives a restart with the same state directory. */

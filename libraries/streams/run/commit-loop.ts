@@ -3,11 +3,11 @@
  * gathers the results, and passes them to the committer.
  */
 
-import type { Timer } from '../../base/clock.ts'
-import { commandOf } from '../../base/shell-command.ts'
+import type { Timer } from '../../../base/clock.ts'
+import { commandOf } from '../../../base/shell-command.ts'
+import { keyOf, type Output, type Position, type TopicPartition } from '../partition.ts'
 import { AtLeastOnce, type Committer, ExactlyOnce } from './committer.ts'
 import type { Membership } from './membership.ts'
-import { keyOf, type Output, type Position, type TopicPartition } from './partition.ts'
 import { Purge } from './purge.ts'
 import type { RunContext } from './run-context.ts'
 

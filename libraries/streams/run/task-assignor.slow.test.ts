@@ -1,9 +1,9 @@
 /** Checks the assignment in each generation while instances join and leave at random. */
 import assert from 'node:assert/strict'
-import { SimRandom } from '../../base/sim/random.ts'
-import { SEED, seeds, shortOrLong } from '../../base/testing/test-run.ts'
-import { workOf } from '../../base/testing/work.ts'
-import type { Assigned } from '../client/assignor.ts'
+import { SimRandom } from '../../../base/sim/random.ts'
+import { SEED, seeds, shortOrLong } from '../../../base/testing/test-run.ts'
+import { workOf } from '../../../base/testing/work.ts'
+import type { Assigned } from '../../client/assignor.ts'
 import { processIdOf, TaskAssignor } from './task-assignor.ts'
 
 const SEEDS = seeds(shortOrLong(20, 50))

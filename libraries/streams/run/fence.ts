@@ -2,11 +2,11 @@
  * Fencing of crashed instances. Ending the transactions that they left open means that their
  * successors need not wait for the transaction timeout.
  */
-import type { Cluster } from '../client/cluster.ts'
-import { KafkaError } from '../client/errors.ts'
-import type { GroupMember } from '../client/group-member.ts'
-import { TransactionalProducer } from '../client/transactional-producer.ts'
-import { transactionalIdIn } from './offset-metadata.ts'
+import type { Cluster } from '../../client/cluster.ts'
+import { KafkaError } from '../../client/errors.ts'
+import type { GroupMember } from '../../client/group-member.ts'
+import { TransactionalProducer } from '../../client/transactional-producer.ts'
+import { transactionalIdIn } from '../offset-metadata.ts'
 import { processIdOf } from './task-assignor.ts'
 
 /** If the group's members are unknown, wait this long: a live instance ends its own sooner. */

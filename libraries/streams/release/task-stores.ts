@@ -1,30 +1,30 @@
 /** Restores the state stores of a task. */
 
-import { bytesOf } from '../../base/byte-text.ts'
-import { conflict } from '../client/admin/stream-apps.ts'
-import type { Log } from '../client/observe/log.ts'
-import { isPlainJson } from '../client/topics/codec.ts'
-import { operatorOf, rejectDoubts } from './doubts.ts'
-import { Dataflow, reachable } from './graph/dataflow.ts'
-import type { Definition } from './graph/definition.ts'
-import type { Backfill, LoadedStore, Node } from './graph/graph.ts'
-import type { Position } from './partition.ts'
-import { shownKey } from './record-error.ts'
+import { bytesOf } from '../../../base/byte-text.ts'
+import { conflict } from '../../client/admin/stream-apps.ts'
+import type { Log } from '../../client/observe/log.ts'
+import { isPlainJson } from '../../client/topics/codec.ts'
+import { operatorOf, rejectDoubts } from '../doubts.ts'
+import { Dataflow, reachable } from '../graph/dataflow.ts'
+import type { Definition } from '../graph/definition.ts'
+import type { Backfill, LoadedStore, Node } from '../graph/graph.ts'
+import type { Position } from '../partition.ts'
+import { shownKey } from '../record-error.ts'
 import {
   type CommittedStore,
   type StoredValue,
   type StoreSource,
   UNCOMMITTED,
-} from './state/committed-store.ts'
-import { topicSourceOf } from './stores/foreign-records.ts'
-import { KeyCodecCheck } from './stores/key-codec-check.ts'
-import { type Probe, RowSample, type Verdict } from './stores/row-sample.ts'
-import type { SchemaWaiter } from './stores/schema-codecs.ts'
-import { canHaveSpellings, Spellings, spellingsIn } from './stores/spellings.ts'
-import type { Store } from './stores/store.ts'
-import { sourceOf } from './stores/store-form.ts'
-import { lastKeysSourceOf, needsLastKeys } from './tasks/first-backlog.ts'
-import { loadStore } from './tasks/load.ts'
+} from '../state/committed-store.ts'
+import { topicSourceOf } from '../stores/foreign-records.ts'
+import { KeyCodecCheck } from '../stores/key-codec-check.ts'
+import { type Probe, RowSample, type Verdict } from '../stores/row-sample.ts'
+import type { SchemaWaiter } from '../stores/schema-codecs.ts'
+import { canHaveSpellings, Spellings, spellingsIn } from '../stores/spellings.ts'
+import type { Store } from '../stores/store.ts'
+import { sourceOf } from '../stores/store-form.ts'
+import { lastKeysSourceOf, needsLastKeys } from '../tasks/first-backlog.ts'
+import { loadStore } from '../tasks/load.ts'
 import { builtKeyOf, followerIn, type Topology, topologyTopicOf } from './topology.ts'
 
 /** The samples are noted in the metadata of an offset, which is limited to 4 KiB. */

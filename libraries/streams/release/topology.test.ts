@@ -1,8 +1,8 @@
 /** Tests that a change between releases either gives right results or stops the start. */
 import assert from 'node:assert/strict'
-import { SimRandom } from '../../base/sim/random.ts'
-import { seeds, shortOrLong } from '../../base/testing/test-run.ts'
-import { type Codec, NotReadyError } from '../client/topics/codec.ts'
+import { SimRandom } from '../../../base/sim/random.ts'
+import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
+import { type Codec, NotReadyError } from '../../client/topics/codec.ts'
 import {
   app,
   type Builder,
@@ -13,8 +13,8 @@ import {
   type Topic,
   topic,
   tumbling,
-} from './app.ts'
-import { driver } from './testing/driver.ts'
+} from '../app.ts'
+import { driver } from '../testing/driver.ts'
 
 const [a, b, out] = ['a', 'b', 'out'].map((name) => {
   return topic(name, { key: string, value: json<number>() })
