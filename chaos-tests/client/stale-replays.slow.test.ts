@@ -9,8 +9,8 @@ import { startCluster } from '../../testing/cluster.ts'
 const plans = topic('plans', { key: string, value: string })
 const OPTIONS = { group: 'billing', deadLetter: 'dead' }
 
-describe('a replay into a compacted topic', () => {
-  for (const policy of ['compact', 'compact,delete']) {
+describe("a replay of a consumer's dead letters", () => {
+  for (const policy of ['compact', 'delete']) {
     it(`neither overwrites a newer row nor restores an erased key (${policy})`, async () => {
       const topics = [{ name: 'plans', configs: { 'cleanup.policy': policy } }]
       await using nodes = await startCluster({ nodes: 1, topics })
@@ -31,13 +31,13 @@ describe('a replay into a compacted topic', () => {
       await until('both rows have failed', () => failed === 2)
       await consumer.close()
       const { replayDeadLetters } = client.admin
-      for (const more of [{}, { allGroups: true, allowUnverified: true }]) {
-        const rejection = { code: 'conflict', message: /compacted.*handler/ }
+      for (const more of [{}, { allowUnverified: true }]) {
+        const rejection = { code: 'conflict', message: /only a queue.*handler/ }
         await assert.rejects(replayDeadLetters(plans, { ...OPTIONS, ...more }), rejection)
       }
       const words = `queue replay plans -g billing --dead-letter dead -b ${nodes.bootstrap}`
       const command = promisify(execFile)(process.execPath, [PROGRAM, ...words.split(' ')])
-      await assert.rejects(command, /compacted/)
+      await assert.rejects(command, /only a queue/)
       const keys: string[] = []
       await replayDeadLetters(plans, { ...OPTIONS, handler: ({ key }) => keys.push(key!) })
       assert.deepEqual(keys.sort(), ['ann', 'bob'])

@@ -228,8 +228,7 @@ function roleTests(): void {
       await queue(name, string, adder).add('bad', { id: 'one', delay: '1s' })
       await queue(name, string, pauser).pause()
       await queue(name, string, pauser).resume()
-      // Without Describe on the cluster and on all groups, a replay needs --all-groups.
-      for (const command of ['replay --all-groups', 'discard']) {
+      for (const command of ['replay', 'discard']) {
         nodes.log = ''
         await failOneJob(worker, name)
         assert.doesNotMatch(nodes.log, /audit.access_denied.*User:worker.*alterConfigs/)

@@ -5,7 +5,7 @@ import { promisify } from 'node:util'
 import { PROGRAM } from '../../base/testing/program.ts'
 import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
 import { ID_HEADER } from '../../base/wire/messages/1000-queue-jobs.ts'
-import { connect } from '../../libraries/client/client.ts'
+import { createTopic } from '../../libraries/client/admin/setup.ts'
 import { deadLettersOf } from '../../libraries/client/dead-letters.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { startCluster, type TestCluster } from '../../testing/cluster.ts'
@@ -31,6 +31,7 @@ describe('cli/commands/queue', () => {
   ): Promise<void> {
     const options = { bootstrap, output: 'text', timeout: '30000' }
     return withCluster(options, async (cluster) => {
+      await createTopic(cluster, queue, 1, { 'queue.enable': 'true' })
       const producer = new Producer(cluster)
       const headers = id === '' ? [] : [{ key: ID_HEADER, value: Buffer.from(id) }]
       for (const [offset, value] of jobs.entries()) {
@@ -89,19 +90,17 @@ describe('cli/commands/queue', () => {
   })
 
   it('keeps and reports a dead letter whose ID is in use', async () => {
-    await run('topic create syncs --partitions 1 --config queue.enable=true')
     await addFailed('syncs', [Buffer.from('first'), Buffer.from('second')], { id: 'sync' })
     await assert.rejects(run('queue replay syncs'), { code: 1, stderr: /syncs-0@1.*replayed 1 /s })
     const [left, ...others] = JSON.parse((await run('queue dead syncs -o json')).stdout)
     assert.deepEqual([left.value, others], ['second', []])
   })
 
-  it('replays to a queue that another group reads only with --all-groups', async () => {
-    await addFailed('shared', JOBS)
-    await using client = await connect({ brokers: nodes.bootstrap, handleSignals: false })
-    await client.admin.resetOffsets('ledger', { topic: 'shared', to: 'latest' })
-    await assert.rejects(run('queue replay shared'), { code: 1, stderr: /ledger.*--all-groups/s })
-    assert.match((await run('queue replay shared --all-groups')).stderr, /replayed 3 /)
+  it('replays nothing to a topic that is not a queue', async () => {
+    await run('topic create events --partitions 1')
+    await addFailed('events', JOBS)
+    await assert.rejects(run('queue replay events'), { code: 1, stderr: /not a job queue/ })
+    assert.equal(JSON.parse((await run('queue dead events -o json')).stdout).length, 3)
   })
 
   it('replays only verified letters under ACLs, unless it is told otherwise', async () => {

@@ -36,7 +36,6 @@ interface QueueOptions extends SharedOptions {
   readonly limit?: string
   readonly before?: string
   readonly allowUnverified?: boolean
-  readonly allGroups?: boolean
 }
 
 const CELL_LENGTH_MAX = 60
@@ -77,7 +76,6 @@ export function addQueueCommands(program: Command): void {
       '--allow-unverified',
       'Also replay dead letters that cannot be verified, and may be forged',
     )
-    .option('--all-groups', 'Replay although other groups read the queue, and get the jobs again')
     .action(run(replay))
   forOne('discard', 'Remove the dead letters from the list without replaying them')
     .option('-n, --limit <count>', 'Discard at most this many (default: all)')
@@ -257,8 +255,6 @@ async function replay(cluster: Cluster, queue: string, options: QueueOptions): P
   const count = await letters.replay({
     limit,
     allowsUnverified: options.allowUnverified === true,
-    allGroups: options.allGroups === true,
-    howToAllow: 'pass --all-groups',
     onDoubt({ kind, job, doubt }, { origin }) {
       if (kind === 'held') held++
       if (job === undefined && kind !== 'duplicate') skipped++

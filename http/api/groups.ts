@@ -165,7 +165,6 @@ const REPLAY = {
       target: nullable(object({ topic: text(), partition: int(), offset: nullable(int64()) })),
       isSkipped: bool('True if the job had already been replayed, and was left alone.'),
       isUnverified: optional(bool('True if the queue neither confirms nor refutes the letter.')),
-      needsAllGroups: optional(bool('True if other groups would receive the job too.')),
       error: nullable(text(), 'Why this job was not replayed.'),
     }),
   ),

@@ -524,7 +524,6 @@ const FAILED_JOBS = {
 }
 const REPLAY_OPTIONS = {
   allowUnverified: optional(bool('Also replay letters that cannot be verified.')),
-  allGroups: optional(bool('Replay although other groups read the topic.')),
 }
 
 const GROUP_ROUTES = {
@@ -640,7 +639,7 @@ const GROUP_ROUTES = {
   replayJobs: {
     method: 'POST',
     path: 'cluster/topics/{topic}/failed-jobs/replay',
-    summary: 'Produce jobs of a dead-letter topic to their original topics again',
+    summary: 'Produce jobs of a dead-letter topic to their queues again',
     needs: ['records', 'changes'],
     request: object({
       topic: topicName,

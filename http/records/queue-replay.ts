@@ -3,13 +3,15 @@
  * totals so far, so no node keeps any state, and the jobs that fail again meanwhile are left out.
  */
 import { counted } from '../../base/units.ts'
+import { expectReplayable } from '../../libraries/client/admin/replay.ts'
 import type { QueueReplay, ReplayPlan } from '../api/groups.ts'
 import type { RequestOf } from '../api/routes.ts'
+import { adminRequests } from '../cluster/admin-requests.ts'
 import { HttpError } from '../server/errors.ts'
 import type { ApiContext } from '../server/handlers.ts'
 import { lettersCommand, lettersText, PendingLetters } from './pending-letters.ts'
 import type { RecordReader } from './record-reader.ts'
-import { replayInOrder } from './replay.ts'
+import { asConflict, replayInOrder } from './replay.ts'
 
 /** These keep a step within a few seconds. */
 const STEP_JOBS_MAX = 25
@@ -25,11 +27,9 @@ export async function replayQueue(
   const found = await (limit === undefined ? letters.count(all) : letters.oldest(all, limit))
   const ranges = found.map(({ range }) => range)
   const plan = given ?? { ranges, replayed: 0, skipped: 0, failed: 0, firstError: null }
-  const flags = [
-    `--group=${group}`,
-    ...(options.allowUnverified ? ['--allow-unverified'] : []),
-    ...(options.allGroups ? ['--all-groups'] : []),
-  ]
+  for (const queue of new Set(ranges.map((range) => range.queue)))
+    await expectReplayable(adminRequests(context.cluster), { queue, group }, 0).catch(asConflict)
+  const flags = [`--group=${group}`, ...(options.allowUnverified ? ['--allow-unverified'] : [])]
   const command = lettersCommand(context.cluster, 'replay', found, flags)
   const { jobs, next } = await step(reader, letters, plan, options, context)
   if (options.dryRun) {
@@ -50,7 +50,7 @@ async function step(
   reader: RecordReader,
   letters: PendingLetters,
   plan: ReplayPlan,
-  options: Pick<RequestOf<'replayQueue'>, 'allowUnverified' | 'allGroups' | 'dryRun'>,
+  options: Pick<RequestOf<'replayQueue'>, 'allowUnverified' | 'dryRun'>,
   context: ApiContext,
 ): Promise<{ jobs: QueueReplay['jobs']; next: ReplayPlan }> {
   const [range, ...others] = plan.ranges

@@ -12,7 +12,6 @@ import { alterConfigs } from '../../libraries/client/admin/configs.ts'
 import { DeadLetters } from '../../libraries/client/admin/dead-letters.ts'
 import { deleteGroup } from '../../libraries/client/admin/groups.ts'
 import { applyWholeReset } from '../../libraries/client/admin/offsets.ts'
-import { ReplayAudience } from '../../libraries/client/admin/replay-audience.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { deadLettersOf } from '../../libraries/client/dead-letters.ts'
@@ -47,6 +46,7 @@ describe('http/records/queues: dead letters under ACLs', () => {
     for (const topic of ['jobs', 'payments', 'dlq.jobs', 'dlq.eve']) {
       await api.call('createTopic', { topic, partitionCount: 1, settings })
     }
+    await alterConfigs(remoteRequests(admin), { topic: 'jobs' }, { 'queue.enable': 'true' })
     const values = ['a', 'b', 'c', 'd'].map((one) => ({ value: Buffer.from(one) }))
     await new Producer(admin).send('jobs', values)
     await allowEve('group', 'workers')
@@ -195,36 +195,30 @@ describe('http/records/queues: dead letters under ACLs', () => {
       const kinds: string[] = []
       const count = await letters.replay({
         allowsUnverified: false,
-        allGroups: false,
-        howToAllow: '',
         onDoubt: ({ kind }) => kinds.push(kind),
       })
       assert.deepEqual([count, kinds], [expected, ['rejected', 'held', 'rejected']])
     }
   })
 
-  it('replays nothing while another group reads the queue, unless it may reach all', async () => {
+  it('replays nothing while the queue has another share group', async () => {
     const requests = remoteRequests(admin)
     const step = { topic: 'jobs', partition: 0, current: null, next: 2, start: 2, end: 2 }
-    await applyWholeReset(requests, { name: 'ledger', isShare: false }, [step])
-    const request = { topic: 'dlq.jobs', jobs: [{ partition: 0, offset: '8' }], dryRun: true }
-    const [refused] = (await api.call('replayJobs', request)).jobs
-    assert.deepEqual([refused!.needsAllGroups, refused!.target], [true, null])
-    assert.match(refused!.error!, /ledger.*queue\.replay\(.*handler/)
-    const [allowed] = (await api.call('replayJobs', { ...request, allGroups: true })).jobs
-    assert.deepEqual([allowed!.needsAllGroups, allowed!.isUnverified], [undefined, true])
+    await alterConfigs(requests, { group: 'ledger' }, { 'share.topics': 'jobs' })
+    await applyWholeReset(requests, { name: 'ledger', isShare: true }, [step])
+    const before = await valuesOf('jobs')
+    const jobs = [{ partition: 0, offset: '8' }]
+    const request = { topic: 'dlq.jobs', jobs, allowUnverified: true }
+    const message = /groups other than workers.*queue\.replay\(.*handler/
+    for (const dryRun of [true, false]) {
+      assert.match((await api.call('replayJobs', { ...request, dryRun })).jobs[0]!.error!, message)
+      await assert.rejects(api.call('replayQueue', { group: 'workers', dryRun }), message)
+    }
+    assert.deepEqual(await valuesOf('jobs'), before)
+    // The deleted group keeps its settings.
     await deleteGroup(requests, 'ledger')
-  })
-
-  it('does not take the groups that a user may see for all', async () => {
-    const options = { deadLetterTopic: 'dlq.jobs', allGroups: false, howToAllow: '' }
-    const check = (client: Cluster) =>
-      new ReplayAudience(remoteRequests(client), options).expectAllowed({
-        topic: 'jobs',
-        group: 'workers',
-      })
-    await check(admin)
-    await assert.rejects(check(eve), { code: 'unauthorized' })
+    const [allowed] = (await api.call('replayJobs', { ...request, dryRun: true })).jobs
+    assert.equal(allowed!.error, null)
   })
 
   it('replays nothing into a compacted topic', async () => {
@@ -244,9 +238,9 @@ describe('http/records/queues: dead letters under ACLs', () => {
     const failure = { position, group: 'readers', deliveryCount: 1, thrown: 'failed' }
     const [letter] = deadLettersOf({ ...failure, record: { ...record, timestampMs: 0 } })
     await new Producer(admin).send('dlq.eve', [letter!])
-    const request = { topic: 'dlq.eve', jobs: [{ partition: 0, offset: '0' }], allGroups: true }
+    const request = { topic: 'dlq.eve', jobs: [{ partition: 0, offset: '0' }] }
     const { isApplied, jobs } = await api.call('replayJobs', request)
-    assert.match(jobs[0]!.error!, /rows is compacted/)
+    assert.match(jobs[0]!.error!, /rows is not a job queue/)
     assert.deepEqual([isApplied, await valuesOf('rows')], [false, ['free']])
   })
 

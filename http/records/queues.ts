@@ -54,8 +54,7 @@ export function queueHandlers(reader: RecordReader): Handlers {
         isApplied: !options.dryRun && replayed > 0,
         summary:
           `Produce ${replayed} of ${counted(results.length, 'job')} from ${topic} to ` +
-          `${targets.join(', ') || 'their topics'} again` +
-          (options.allGroups === true ? ', for every group that reads there.' : '.') +
+          `${targets.join(', ') || 'their queues'} again.` +
           (unverified === 0 ? '' : ` ${counted(unverified, 'job')} cannot be verified.`) +
           (skipped === 0 ? '' : ` Skip ${counted(skipped, 'job')} already replayed.`),
         command: '',

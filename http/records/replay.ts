@@ -4,14 +4,14 @@ import { UserError } from '../../base/errors.ts'
 import type { ReplayProgress } from '../../base/wire/queue/replay-progress.ts'
 import {
   addAgain,
+  expectJob,
+  expectReplayable,
   ID_IN_USE,
   type QueueAccess,
   ReplayMarks,
   ReplayPlanner,
   type ReplayWriter,
 } from '../../libraries/client/admin/replay.ts'
-import { OtherGroupsError } from '../../libraries/client/admin/replay-audience.ts'
-import { ReplayTarget } from '../../libraries/client/admin/replay-target.ts'
 import { originOf } from '../../libraries/client/dead-letters.ts'
 import type { Replay } from '../api/groups.ts'
 import type { RequestOf } from '../api/routes.ts'
@@ -47,20 +47,15 @@ export async function replayInOrder(
     (a, b) => a.partition - b.partition || Number(a.offset) - Number(b.offset),
   )
   const origins = new OriginChecks(context, topic)
-  const targets = new ReplayTarget(adminRequests(context.cluster), {
-    deadLetterTopic: topic,
-    allGroups: options.allGroups === true,
-    howToAllow: 'replay for all groups',
-  })
   const outcomes = new Map<object, Outcome>()
   let stoppedAt: number | undefined
   for (const [at, job] of inLogOrder.entries()) {
     const found = await settled(
-      replay(reader, { origins, targets }, { topic, ...job }, context, options).catch(refusalOf),
+      replay(reader, origins, { topic, ...job }, context, options).catch(asConflict),
     )
     const isFailed = found instanceof HttpError
     outcomes.set(job, isFailed ? failed(found.message) : found)
-    if (isFailed ? found.status < 500 && found.status !== 429 : !found.needsAllGroups) continue
+    if (!isFailed || (found.status < 500 && found.status !== 429)) continue
     stoppedAt = at
     break
   }
@@ -73,7 +68,7 @@ export async function replayInOrder(
 
 async function replay(
   reader: RecordReader,
-  { origins, targets }: { readonly origins: OriginChecks; readonly targets: ReplayTarget },
+  origins: OriginChecks,
   address: { readonly topic: string; readonly partition: number; readonly offset: string },
   context: ApiContext,
   { dryRun = false, allowUnverified = false }: Omit<RequestOf<'replayJobs'>, 'topic' | 'jobs'>,
@@ -81,6 +76,7 @@ async function replay(
   const letter = (await reader.readOne(address, context, 'raw')).match.raw!
   const origin = originOf(letter)
   if (origin === undefined) throw invalidRequest(`The record has no ${HEADER_PREFIX}* headers`)
+  expectJob({ record: letter, origin }, address.topic)
   const { topic, group } = origin
   writableTopic(context.cluster, topic)
   const marks = new ReplayMarks(adminRequests(context.cluster), address, { topic, group })
@@ -99,7 +95,7 @@ async function replay(
       throw found
     },
   }
-  const planner = new ReplayPlanner(adminRequests(context.cluster), queue, targets, allowUnverified)
+  const planner = new ReplayPlanner(adminRequests(context.cluster), queue, allowUnverified)
   const { kind, job, doubt } = await planner.plan({ record: letter, origin })
   const isUnverified = kind === 'held' || kind === 'unverified'
   if (job === undefined) {
@@ -122,9 +118,9 @@ async function replay(
     job,
     letter: { ...address, offset: letterOffset, timestampMs: letter.timestampMs },
   }
-  const [added] = dryRun
-    ? []
-    : await addAgain(adminRequests(context.cluster), topic, [revived], writer)
+  const [requests, source] = [adminRequests(context.cluster), { queue: topic, group }]
+  if (dryRun) await expectReplayable(requests, source, partition)
+  const [added] = dryRun ? [] : await addAgain(requests, source, [revived], writer)
   if (added?.isIdInUse) return failed(`The dead letter ${ID_IN_USE.doubt}`)
   if (added?.existed) return { target: null, isSkipped: true, error: null }
   const target = { topic, partition, offset: int64Of(added?.offset ?? null) }
@@ -135,10 +131,10 @@ async function replay(
   return { target, isSkipped: false, isUnverified, error }
 }
 
-function refusalOf(error: unknown): Outcome {
+export function asConflict(error: unknown): never {
   if (!(error instanceof UserError)) throw error
-  const text = error.message[0]!.toUpperCase() + error.message.slice(1)
-  return { ...failed(text), ...(error instanceof OtherGroupsError && { needsAllGroups: true }) }
+  const message = error.message[0]!.toUpperCase() + error.message.slice(1)
+  throw new HttpError(409, 'REPLAY_REJECTED', message)
 }
 
 /** Throws if the progress could not be stored, which must be known before a job is produced. */

@@ -27,8 +27,6 @@ export interface Failure extends Pick<Origin, 'group' | 'deliveryCount'> {
   readonly thrown: unknown
   /** The handler, operator or consumer group. With one, Kafka Streams' headers are added too. */
   readonly operator?: string
-  /** Whether `record` is a computed value, or a replay of it would repeat other work. */
-  readonly isResult?: boolean | undefined
 }
 
 const PREFIX = '__dlq.errors.'
@@ -36,14 +34,13 @@ const PREFIX = '__dlq.errors.'
 const STREAMS_PREFIX = '__streams.errors.'
 const OPERATOR = 'odradek.operator'
 const TIMESTAMP = 'odradek.timestamp'
-const RESULT = `${PREFIX}result`
 const OMITTED = 'odradek.omitted.bytes'
 const HEADER_CHARACTERS_MAX = 4000
 const MESSAGE_CHARACTERS_MAX = 1000
 
 /** Returns the letter, and then smaller ones that have less and less of the record. */
 export function deadLettersOf(failure: Failure): ProducerRecord[] {
-  const { record, position, group, deliveryCount, thrown, operator, isResult } = failure
+  const { record, position, group, deliveryCount, thrown, operator } = failure
   const { key, value, timestampMs } = record
   const error = isError(thrown) ? thrown : new Error(messageOf(thrown))
   const { topic, partition, offset } = position ?? {}
@@ -56,7 +53,6 @@ export function deadLettersOf(failure: Failure): ProducerRecord[] {
     operator === undefined
       ? []
       : [
-          ...(isResult === undefined ? [] : headersOf('', { [RESULT]: isResult })),
           ...headersOf(STREAMS_PREFIX, { ...details, ...place }),
           ...headersOf('', { [OPERATOR]: operator, [TIMESTAMP]: timestampMs }),
         ]
@@ -135,20 +131,15 @@ export function originOf(
   }
 }
 
-const lastText = ({ headers }: LogRecord, name: string) =>
-  headers.findLast(({ key }) => key === name)?.value?.toString()
-
-/** Whether a broker or a queue's worker has written the letter. */
-export const isOfShareGroup = (letter: LogRecord): boolean =>
-  lastText(letter, OPERATOR) === undefined
-
-/** Whether a letter of a stream application must not return to its topic; see `Failure`. */
-export function isResult(letter: LogRecord, { group }: Origin, isInternal = false): boolean {
-  const lastAt = (name: string) => letter.headers.findLastIndex(({ key }) => key === name)
+/**
+ * A `queue` letter is written by a broker or a worker. A `consumer` letter has an input record of a
+ * consumer or a stream application, and that of an `operator` may have a computed value instead.
+ */
+export function writerOf({ headers }: LogRecord, { group }: Origin) {
+  const lastAt = (name: string) => headers.findLastIndex(({ key }) => key === name)
   // A header before the group belongs to an earlier failure.
-  if (lastAt(RESULT) > lastAt(`${PREFIX}group`)) return lastText(letter, RESULT) === 'true'
-  // An application writes the letter of a whole repartitioned record under its own name.
-  return isInternal && (lastText(letter, OPERATOR) ?? group) !== group
+  if (lastAt(OPERATOR) <= lastAt(`${PREFIX}group`)) return 'queue'
+  return headers[lastAt(OPERATOR)]!.value?.toString() === group ? 'consumer' : 'operator'
 }
 
 /** Whether the letter has neither the value nor the headers of its record. */

@@ -54,12 +54,10 @@ export interface Failed {
   /** The input record that the item comes from, if it comes from a single one. */
   readonly position?: Position
   readonly record: Pick<ConsumedRecord, 'key' | 'value' | 'timestampMs' | 'headers'>
-  /** Set if `record` is the input record itself. */
-  readonly isWhole?: true
 }
 
 export function failedRecord(operator: string, record: ConsumedRecord): Failed {
-  return { operator, what: nameOf(record), position: record, record, isWhole: true }
+  return { operator, what: nameOf(record), position: record, record }
 }
 
 const KEY_CHARACTERS_MAX = 200

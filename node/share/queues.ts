@@ -142,8 +142,7 @@ export class Queues implements QueuesPort {
       probe: led.probe,
       upkeepMs: Math.min(UPKEEP_MS_MAX, settings().number('log.retention.check.interval.ms')),
       settings: () => this.settingsOf(replica.topic),
-      readers: () =>
-        [...led.all()].flatMap((one) => (one.replica === replica ? one.key.groupId : [])),
+      readers: () => this.#readersOf(replica),
       isRunning: (groupId) => this.#deps.isRunning(groupId, replica.topic),
       onDoubt: () => {
         partition.close()
@@ -232,7 +231,7 @@ export class Queues implements QueuesPort {
     request: QueueJobsRequest,
     permissions: ClientPermissions,
   ): Promise<QueueJobsResponse | Failure> {
-    const { topic, operations, countedGroup } = request
+    const { topic, operations, countedGroup, replayGroup } = request
     const replica = this.#deps.partitions.find(topic, request.partition)
     const absent = operations.map(() => ({ errorCode: NONE, existed: false, offset: -1 }))
     // A worker may not send operations, so it declares its queue with a request for nothing.
@@ -245,8 +244,9 @@ export class Queues implements QueuesPort {
     const errorCode = readerError(replica)
     if (replica === undefined || errorCode !== NONE)
       return { errorCode, message: errorName(errorCode) }
-    if (!this.#isQueue(topic) && operations.some(({ kind }) => kind === REPLAY)) {
-      return { errorCode: POLICY_VIOLATION, message: `Topic ${topic} is not a job queue.` }
+    if (replayGroup !== null || operations.some(({ kind }) => kind === REPLAY)) {
+      const rejection = await this.#whyNoReplay(replica, replayGroup)
+      if (rejection !== undefined) return rejection
     }
     const isAdding = operations.some(({ kind }) => kind === ADD || kind === SCHEDULE)
     const failure = isAdding ? await this.#enable(replica, permissions) : undefined
@@ -282,6 +282,32 @@ export class Queues implements QueuesPort {
     for (const partition of this.#open.values()) partition.close()
     this.#open.clear()
     for (const hold of this.#letterHolds.values()) hold.close()
+  }
+
+  /** A replayed job is a new record, which every share group of the topic would run. */
+  async #whyNoReplay(replica: Partition, group: string | null): Promise<Failure | undefined> {
+    const { topic, topicId, index: partition } = replica
+    if (!this.#isQueue(topic) || replica.log.config.isCompacted) {
+      const message = `Topic ${topic} is not a job queue, and only a queue takes records back.`
+      return { errorCode: POLICY_VIOLATION, message }
+    }
+    if (group === null) return undefined
+    const others = new Set([topic, ...this.#groupsOf(topic), ...this.#readersOf(replica)])
+      .difference(new Set([group, timerGroupOf(topic)]))
+      .values()
+    // A deleted group keeps its settings, so only its progress shows that a group exists.
+    const keys = Array.from(others, (groupId) => ({ groupId, topicId, partition }))
+    const progress = await Progress.read(this.#deps.states, keys, true)
+    if (progress === undefined) return NO_PROGRESS
+    if (!progress.hasGroups) return undefined
+    const message = `Queue ${topic} has groups other than ${group}, which would run the jobs again.`
+    return { errorCode: POLICY_VIOLATION, message }
+  }
+
+  #readersOf(replica: Partition): string[] {
+    return [...this.#deps.led.all()].flatMap((one) =>
+      one.replica === replica ? one.key.groupId : [],
+    )
   }
 
   async #count(replica: Partition, jobs: Jobs, groupId: string, asked: QueueJobsRequest) {

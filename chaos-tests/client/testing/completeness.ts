@@ -188,7 +188,7 @@ export function completenessTests(brokers: () => string): void {
   })
 
   for (const other of ['running without offsets', 'stopped']) {
-    it(`replays no dead letter to another group that is ${other}, unless told to`, async () => {
+    it(`replays no dead letter to another group that is ${other}`, async () => {
       await using f = await fixture(brokers())
       const dead = topic(f.another().name, { key: f.numbers.key!, value: f.numbers.value })
       const sums = { ledger: 0, mailer: 0 }
@@ -212,11 +212,10 @@ export function completenessTests(brokers: () => string): void {
       isDown = false
       const { replayDeadLetters } = f.client.admin
       const advice = `{ group: '${f.group}', deadLetter: '${dead.name}', handler }`
-      const message = new RegExp(`${ofLedger.group}.*${advice}.*allGroups`)
+      const message = new RegExp(advice)
       await assert.rejects(replayDeadLetters(f.numbers, options), { code: 'conflict', message })
       const alone = () => replayDeadLetters(f.numbers, { ...options, handler: mail })
-      const toAll = () => replayDeadLetters(f.numbers, { ...options, allGroups: true })
-      assert.deepEqual([(await alone()).replayed, (await toAll()).replayed], [1, 0])
+      assert.deepEqual([(await alone()).replayed, (await alone()).replayed], [1, 0])
       assert.deepEqual([sums.mailer, sums.ledger], [100, 100])
       assert.equal((await f.readAll(f.numbers)).length, 1)
       isDown = true
@@ -224,8 +223,8 @@ export function completenessTests(brokers: () => string): void {
       await eventually('it has failed', async () => (await f.readAll(dead)).length === 2)
       await assert.rejects(alone(), { name: 'ProcessingError', code: 'handler_failed', offset: 1 })
       isDown = false
-      assert.deepEqual([(await toAll()).replayed, (await alone()).replayed], [1, 0])
-      await eventually('it is mailed', () => sums.mailer === 101)
+      assert.deepEqual([(await alone()).replayed, (await alone()).replayed], [1, 0])
+      assert.equal(sums.mailer, 101)
     })
   }
 

@@ -122,18 +122,19 @@ export function migrationTests(brokers: () => string): void {
     ])
     const seen: unknown[] = []
     const options = { group: f.group, deadLetter: dead.name }
-    await f.client.consume(f.numbers, options, ({ offset, value, headers }) => {
-      if (offset === 0) throw new Error('bad')
-      seen.push([value, Object.keys(headers)])
+    const handler = ({ value, headers }: { value: unknown; headers: object }) =>
+      void seen.push([value, Object.keys(headers)])
+    await f.client.consume(f.numbers, options, (record) => {
+      if (record.offset === 0) throw new Error('bad')
+      handler(record)
     })
     await eventually('both are handled', () => seen.length === 1)
     const place = { topic: f.numbers.name, partition: '0', offset: '1' }
     const old = Object.entries(place).map(([name, text]) => [`__streams.errors.${name}`, text])
     const headers = { ...Object.fromEntries(old), 'odradek.operator': f.group }
     await f.client.send(dead, { key: 'b', value: '2', headers, partition: 0 })
-    const replay = () => f.client.admin.replayDeadLetters(f.numbers, options)
+    const replay = () => f.client.admin.replayDeadLetters(f.numbers, { ...options, handler })
     assert.deepEqual([(await replay()).replayed, (await replay()).replayed], [2, 0])
-    await eventually('they are handled again', () => seen.length === 3)
     assert.deepEqual(seen.slice(1).sort(), [
       [1, ['trace']],
       [2, []],

@@ -363,9 +363,7 @@ function handlerTests(): void {
     await all.ask(q.add('job'))
     await runFor(all, 10_000)
     const replay = q.inspect('audit').replay({ group: 'audit' }, string)
-    await assert.rejects(
-      all.ask(replay),
-      /replay\({ group: 'audit', deadLetter: 'dlq.jobs', handler/,
-    )
+    await assert.rejects(all.ask(replay), /replay\({ group: 'audit', handler/)
+    assert.equal(await storedIn(all, q, 'jobs'), 1)
   })
 }

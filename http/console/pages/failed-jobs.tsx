@@ -161,13 +161,8 @@ const canProceed = ({ jobs, isApplied }: Replay) =>
 /** The choices that a preview may call for. */
 function useReplayChoices() {
   const unverified = useSignal<'Skip' | 'Replay'>('Skip')
-  const reach = useSignal<'Own group' | 'All groups'>('Own group')
-  const allGroups = reach.value === 'All groups'
   const details = (result: Replay) => (
     <>
-      {(allGroups || result.jobs.some(({ needsAllGroups }) => needsAllGroups)) && (
-        <Choice label="Deliver the jobs to" value={reach} options={['Own group', 'All groups']} />
-      )}
       {canProceed(result) && <Text value={failuresOf(result) ?? ''} />}
       {result.jobs.some(({ isUnverified }) => isUnverified) && (
         <Choice
@@ -178,16 +173,12 @@ function useReplayChoices() {
       )}
     </>
   )
-  return { options: { allGroups, allowUnverified: unverified.value === 'Replay' }, details }
+  return { options: { allowUnverified: unverified.value === 'Replay' }, details }
 }
 
-const EXPLANATION = (
-  <p>Each job is produced to its original topic again, and is marked as replayed.</p>
-)
+const EXPLANATION = <p>Each job is added to its queue again, and is marked as replayed.</p>
 
-function problemOf({ plan, rest, failed, summary, jobs }: QueueReplay): string | undefined {
-  if (plan !== undefined)
-    return jobs.find(({ needsAllGroups }) => needsAllGroups)?.error ?? undefined
+function problemOf({ rest, failed, summary }: QueueReplay): string | undefined {
   return rest === undefined && failed > 0 ? summary : undefined
 }
 

@@ -17,6 +17,7 @@ import { DEAD_LETTER_TOPIC, featureLevelOf, readQueueSettings } from './queue-se
 import {
   addAgain,
   type DeadLetter,
+  expectJob,
   ID_IN_USE,
   type Job,
   type Plan,
@@ -25,8 +26,6 @@ import {
   ReplayPlanner,
   type Revived,
 } from './replay.ts'
-import type { AudienceOptions } from './replay-audience.ts'
-import { ReplayTarget } from './replay-target.ts'
 import { remoteRequests } from './requests.ts'
 import { topicExists } from './setup.ts'
 import { internalSourcesIn, isInternalSource, listedOriginOf } from './stream-letters.ts'
@@ -55,7 +54,7 @@ interface Page {
   markableCount(): number
 }
 
-interface Replay extends Omit<AudienceOptions, 'deadLetterTopic'> {
+interface Replay {
   readonly limit?: number | undefined
   readonly allowsUnverified: boolean
   /** Called for each letter that is not verified, or whose job the queue has not added. */
@@ -270,27 +269,21 @@ export class DeadLetters {
     return count
   }
 
-  /** Returns the number of jobs that were added again. The letters of the others stay listed. */
+  /**
+   * Returns the number of jobs that were added again. The letters of the others stay listed. Throws
+   * UserError if the letters are not those of a queue.
+   */
   async replay(options: Replay): Promise<number> {
-    const { limit = Number.POSITIVE_INFINITY } = options
+    const { limit = Number.POSITIVE_INFINITY, onDoubt } = options
     await this.#expectKeyMarks()
-    let count = 0
-    for (const source of [this, ...this.#internal])
-      if (count < limit) count += await source.#replayOwn(options, limit - count)
-    return count
-  }
-
-  async #replayOwn(options: Replay, limit: number): Promise<number> {
-    const { onDoubt } = options
     const name = this.#source.queue
     const requests = remoteRequests(this.#cluster)
-    const target = new ReplayTarget(requests, { ...options, deadLetterTopic: this.topic })
-    const planner = await this.#planner(options, target)
+    const planner = await this.#planner(options)
     const produce = producerOf(this.#cluster, name)
     const kept = new Map<number, number[]>()
     let count = 0
     let hasIdInUse = false
-    for await (const page of this.#ownPages()) {
+    for await (const page of this.pages()) {
       const { partition, letters, nextOffset, prepareMark } = page
       if (letters.length === 0 && this.#key !== undefined) continue
       // Without the permission to record a replay, fail before any job is produced.
@@ -304,6 +297,7 @@ export class DeadLetters {
         const planned: ConsumedLetter[] = []
         while (at < roundEnd && count + jobs.length < limit) {
           const letter = letters[at++]!
+          expectJob(letter, this.topic)
           const plan = await planner.plan(letter)
           if (plan.kind !== 'verified') onDoubt(plan, letter)
           if (plan.job !== undefined) {
@@ -321,7 +315,7 @@ export class DeadLetters {
           await prepareMark(end, except)()
           return true
         }
-        const outcomes = await addAgain(requests, name, jobs, { produce, mark })
+        const outcomes = await addAgain(requests, this.#source, jobs, { produce, mark })
         for (const [index, { existed, isIdInUse }] of outcomes.entries()) {
           if (existed) onDoubt(isIdInUse ? ID_IN_USE : DUPLICATE, planned[index]!)
           else count++
@@ -393,13 +387,12 @@ export class DeadLetters {
     throw new ProcessingError(text, record, cause, code)
   }
 
-  async #planner(options: Replay, target?: ReplayTarget): Promise<ReplayPlanner> {
-    const { queue: topic, group } = this.#source
+  async #planner(options: Replay): Promise<ReplayPlanner> {
+    const { queue: topic } = this.#source
     const cluster = this.#cluster
-    const isGone = isInternalSource({ topic, group }) && !(await topicExists(cluster, topic))
-    const partitionCount = isGone ? 0 : (await cluster.topic(topic)).partitions.length
+    const partitionCount = (await cluster.topic(topic)).partitions.length
     const queue = { partitionCount, read: readerOf(cluster, topic) }
-    return new ReplayPlanner(remoteRequests(cluster), queue, target, options.allowsUnverified)
+    return new ReplayPlanner(remoteRequests(cluster), queue, options.allowsUnverified)
   }
 
   #letterOf(record: ConsumedRecord): ConsumedLetter | undefined {
@@ -491,14 +484,11 @@ export async function replayDeadLetters<T, C>(
     key: true,
     limit: true,
     allowUnverified: true,
-    allGroups: true,
     handler: true,
   })
-  checkFlags(options, 'allowUnverified', 'allGroups')
+  checkFlags(options, 'allowUnverified')
   const { group, deadLetter, limit, handler } = options
   if (handler !== undefined) callback('handler', handler)
-  if (handler !== undefined && options.allGroups)
-    throw new UserError('handler and allGroups cannot be used together')
   if (group !== undefined) text('group', group)
   if (deadLetter !== undefined) text('deadLetter', deadLetter)
   if (limit !== undefined) between('limit', limit, 1)
@@ -513,8 +503,6 @@ export async function replayDeadLetters<T, C>(
   const replay: Replay = {
     limit,
     allowsUnverified: options.allowUnverified === true,
-    allGroups: options.allGroups === true,
-    howToAllow: 'pass { allGroups: true }',
     onDoubt: ({ kind }) => counts[kind]++,
   }
   const prepare: Prepare = async (record) => {

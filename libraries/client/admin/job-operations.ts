@@ -103,20 +103,31 @@ export function outcomesOf(
   )
 }
 
+interface PerformOptions {
+  readonly isTolerated?: (error: Error) => boolean
+  /** The share group whose dead letters the calls replay. */
+  readonly replayGroup?: string
+}
+
+/** The leader takes no dead letter of the group back. */
+export class ReplayRejectedError extends Error {}
+
 /** Performs any number of calls. A tolerated error gives undefined, and any other is thrown. */
 export async function performAll(
   requests: AdminRequests,
   topic: string,
   calls: readonly JobCall[],
-  isTolerated: (error: Error) => boolean = () => false,
+  { isTolerated = () => false, replayGroup }: PerformOptions = {},
 ): Promise<(JobOutcome | undefined)[]> {
   const leaders = () => requests.leaders(topic)
   const send: JobPartitions['send'] = (partition, operations) =>
     requests.retried(async () => {
       const nodeId = (await leaders())[partition] ?? -1
       if (nodeId < 0) check(LEADER_NOT_AVAILABLE, `${topic}-${partition}`)
-      const body = { topic, partition, operations }
+      const body = { topic, partition, operations, replayGroup: replayGroup ?? null }
       const sent = await requests.send({ to: { nodeId }, api: queueJobs, body, isChange: true })
+      if (replayGroup !== undefined && sent.errorCode === POLICY_VIOLATION)
+        throw new ReplayRejectedError(sent.errorMessage ?? '')
       return outcomesOf(body, operations, sent)
     })
   const outcomes: (JobOutcome | undefined)[] = []

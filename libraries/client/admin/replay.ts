@@ -3,7 +3,9 @@
  * consumer group `GROUP.replay.QUEUE` record which have been replayed.
  */
 import { crc32c } from '../../../base/crc32c.ts'
+import { UserError } from '../../../base/errors.ts'
 import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../../base/security/acls.ts'
+import { commandOf } from '../../../base/shell-command.ts'
 import type { LogRecord } from '../../../base/wire/batch/records.ts'
 import {
   CLUSTER_AUTHORIZATION_FAILED,
@@ -17,18 +19,26 @@ import { offsetCommit } from '../../../base/wire/messages/08-offset-commit.ts'
 import { offsetFetch } from '../../../base/wire/messages/09-offset-fetch.ts'
 import {
   CONFIRM,
+  FIND,
   ID_HEADER,
   ID_LENGTH_MAX,
   REPLAY,
 } from '../../../base/wire/messages/1000-queue-jobs.ts'
 import { replayGroupOf } from '../../../base/wire/queue/replay-groups.ts'
 import { MERGING_RETENTION_MS, ReplayProgress } from '../../../base/wire/queue/replay-progress.ts'
-import type { Origin } from '../dead-letters.ts'
+import { type Origin, writerOf } from '../dead-letters.ts'
 import { ClientError, hasCode } from '../errors.ts'
 import { findAcls } from './acls.ts'
-import { BLANK, contentsOf, type JobOutcome, performAll } from './job-operations.ts'
+import {
+  BLANK,
+  contentsOf,
+  type JobCall,
+  type JobOutcome,
+  performAll,
+  ReplayRejectedError,
+} from './job-operations.ts'
 import { lookUpOffsets, lookUpRange } from './offset-lookup.ts'
-import type { ReplayTarget } from './replay-target.ts'
+import type { QueueGroup } from './queue-settings.ts'
 import { type AdminRequests, ask, once, succeeded } from './requests.ts'
 import { replayOf, verify } from './verify-letters.ts'
 
@@ -128,13 +138,50 @@ export const ID_IN_USE = {
 /** After these errors the job is not in the queue, and it may fit as an ordinary record. */
 const NOT_INDEXED = [UNSUPPORTED_VERSION, POLICY_VIOLATION, MESSAGE_TOO_LARGE]
 
+const isNotIndexed = (error: Error) =>
+  error instanceof ClientError ? error.code === 'unsupported' : hasCode(error, NOT_INDEXED)
+
+/** Throws UserError if the letter is that of a consumer or a stream application. */
+export function expectJob({ record, origin }: DeadLetter, deadLetter: string): void {
+  const { topic, group } = origin
+  const writer = writerOf(record, origin)
+  if (writer === 'queue') return
+  const flags = ['--group', group, '--dead-letter', deadLetter]
+  const discard = commandOf('npx odradek queue discard', [topic], flags)
+  const options = `{ group: '${group}', deadLetter: '${deadLetter}', handler }`
+  const text =
+    `only a queue takes records back, and ${group} is a consumer or a stream application. ` +
+    `Handle its dead letters with client.admin.replayDeadLetters(topic('${topic}', codecs), ` +
+    `${options}), or discard them with \`${discard}\``
+  throw new UserError(text, 1, { code: 'conflict' })
+}
+
+/** Throws UserError if the leader of a partition would reject the group's dead letters. */
+export async function expectReplayable(requests: AdminRequests, source: QueueGroup, home: number) {
+  const operation = { ...BLANK, kind: FIND, id: 'replay', home }
+  await performReplay(requests, source, [{ operation, mayExist: false }])
+}
+
+async function performReplay(requests: AdminRequests, source: QueueGroup, calls: JobCall[]) {
+  const { queue, group } = source
+  const options = { isTolerated: isNotIndexed, replayGroup: group }
+  return performAll(requests, queue, calls, options).catch((cause: unknown) => {
+    if (!(cause instanceof ReplayRejectedError)) throw cause
+    const text =
+      `cannot replay to ${queue}: ${cause.message} Pass the failed jobs to the group's handler ` +
+      `instead, with queue.replay({ group: '${group}', handler })`
+    throw new UserError(text, 1, { code: 'conflict', cause })
+  })
+}
+
 /**
  * Adds jobs to their queue again, and then marks the letters of those that the queue now has.
  * Where the leader cannot tell, as on Kafka, an interruption can repeat jobs, but cannot skip any.
+ * Throws UserError unless the topic is a queue of only this group, which the leader decides.
  */
 export async function addAgain(
   requests: AdminRequests,
-  queue: string,
+  source: QueueGroup,
   revived: readonly Revived[],
   writer: ReplayWriter,
 ): Promise<Added[]> {
@@ -146,9 +193,7 @@ export async function addAgain(
     const identity = { id: mayExist ? id : name, token: checksum(name), home: job.partition }
     return { operation: { ...BLANK, kind: REPLAY, ...identity, ...contentsOf(job) }, mayExist }
   })
-  const isNotIndexed = (error: Error) =>
-    error instanceof ClientError ? error.code === 'unsupported' : hasCode(error, NOT_INDEXED)
-  const indexed = await performAll(requests, queue, calls, isNotIndexed)
+  const indexed = await performReplay(requests, source, calls)
   const others = revived.flatMap(({ job }, at) => (indexed[at] === undefined ? job : []))
   const offsets = others.length === 0 ? [] : await writer.produce(others)
   let next = 0
@@ -163,7 +208,7 @@ export async function addAgain(
       const operation = { ...BLANK, kind: CONFIRM, id, token, home: home! }
       return home === undefined ? [] : { operation, mayExist: false }
     })
-    await performAll(once(requests), queue, confirmations, () => true)
+    await performAll(once(requests), source.queue, confirmations, { isTolerated: () => true })
   }
   return outcomes
 }
@@ -190,23 +235,15 @@ export type Plan =
       readonly doubt: string
     }
 
-/** Decides which dead letters one replay may write to one queue. */
+/** Decides which dead letters of one topic a replay may add again, or pass to a handler. */
 export class ReplayPlanner {
   readonly #requests: AdminRequests
   readonly #queue: QueueAccess
   readonly #allowsUnverified: boolean
-  /** Undefined if the letters go to a handler, and nothing is written. */
-  readonly #target: ReplayTarget | undefined
   readonly #ranges = new Map<number, { earliest: number; latest: number }>()
   #hasAcls: boolean | undefined
 
-  constructor(
-    requests: AdminRequests,
-    queue: QueueAccess,
-    target: ReplayTarget | undefined,
-    allowsUnverified: boolean,
-  ) {
-    this.#target = target
+  constructor(requests: AdminRequests, queue: QueueAccess, allowsUnverified: boolean) {
     this.#requests = requests
     this.#queue = queue
     this.#allowsUnverified = allowsUnverified
@@ -214,11 +251,9 @@ export class ReplayPlanner {
 
   /**
    * Verifies a letter against the queue. One that can be neither confirmed nor refuted is `held`,
-   * unless the caller allows it. Throws UserError if the topic takes no replay.
+   * unless the caller allows it.
    */
   async plan({ record, origin }: DeadLetter): Promise<Plan> {
-    const obstacle = await this.#target?.doubtOf(record, origin)
-    if (obstacle !== undefined) return { kind: 'rejected', doubt: obstacle }
     const queue = this.#queue
     const hasPartition = origin.partition < queue.partitionCount
     const original = hasPartition

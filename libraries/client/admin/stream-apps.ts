@@ -136,14 +136,6 @@ export async function checkNoAppIsPinned(requests: AdminRequests, topic: string)
   }
 }
 
-/** Returns an application that reads a topic as a table. */
-export async function appWithTable(requests: AdminRequests, topic: string) {
-  for (const app of appsIn([...(await topicIds(requests, null)).keys()])) {
-    if ((await pinningUse(requests, app, topic).catch(unlessDenied)) === 'table') return app
-  }
-  return undefined
-}
-
 async function growthAdvice(requests: AdminRequests, app: string, topic: string, use: Use) {
   if (use === 'stream') return `${KEY_BY_ADVICE}. Then add the partitions`
   if (use === 'unknown') {

@@ -1,6 +1,6 @@
 /**
  * Finds the dead letters that a stream application writes for work after its input topics. They
- * name a repartition topic, or no topic at all, and each such source has its own replay progress.
+ * name a repartition topic, or no topic at all, and each such source has its own discard progress.
  */
 import type { LogRecord } from '../../../base/wire/batch/records.ts'
 import type { Cluster } from '../cluster.ts'

@@ -86,7 +86,7 @@ export interface Admin {
     topic: Topic<K, V>,
     options: ReplayOptions<RecordHandler<K, V>>,
   ): Promise<ReplayResult>
-  /** Writes the dead letters of a queue, a consumer or an application to their topic again. */
+  /** Adds the failed jobs of a queue again. No other topic takes its dead letters back. */
   replayDeadLetters(queue: TopicName, options?: ReplayOptions): Promise<ReplayResult>
 
   listBackups(): Promise<BackupList>
@@ -313,9 +313,7 @@ export interface ReplayOptions<Handler = never> {
   readonly limit?: number | undefined
   /** Also replays the dead letters that cannot be verified against the queue. Default: false. */
   readonly allowUnverified?: boolean | undefined
-  /** Replays although other groups read the topic, and so get the records again. Default: false. */
-  readonly allGroups?: boolean | undefined
-  /** Receives the records one at a time, instead of the topic. Those that fail stay listed. */
+  /** Receives the records one at a time, instead of the queue. Those that fail stay listed. */
   readonly handler?: Handler | undefined
 }
 

@@ -2,9 +2,9 @@
 
 import type { LogRecord } from '../../../base/wire/batch/records.ts'
 import { RECEIPT_HEADER } from '../../../base/wire/messages/1000-queue-jobs.ts'
-import { isOmitted, isResult, type Origin, withoutOrigin } from '../dead-letters.ts'
+import { isOmitted, type Origin, withoutOrigin, writerOf } from '../dead-letters.ts'
 import { partitionForKey } from '../partitioner.ts'
-import { isRepartitionTopic, LOOP_HEADER, ORDER_HEADER } from './stream-topics.ts'
+import { LOOP_HEADER, ORDER_HEADER } from './stream-topics.ts'
 
 /** Several queues and groups can have the same dead-letter topic. */
 export function isLetterOf(
@@ -29,8 +29,6 @@ export interface Verdict {
   /** Whether the queue has the job, and the letter has nothing to compare with it. */
   readonly isBare?: boolean
 }
-
-export const COMPUTED = 'has a computed value, or a record that other operators would repeat'
 
 const isSame = (a: Buffer | null, b: Buffer | null) => (a && b ? a.equals(b) : a === b)
 
@@ -57,7 +55,8 @@ export function verify(letter: LogRecord, origin: Origin, original: Original): V
   if (original === 'uncommitted') return { doubt: 'names a record that is not committed' }
   if (original !== undefined && isCopy(letter, original)) return { job: original }
   const hasCopy = !isOmitted(letter)
-  if (hasCopy && isResult(letter, origin)) return { doubt: COMPUTED }
+  if (hasCopy && writerOf(letter, origin) === 'operator')
+    return { doubt: 'may be a computed value' }
   const { timestampMs } = origin
   // If the topic has been recreated, the offset holds a later job.
   const isThere =
@@ -83,13 +82,10 @@ export function replayOf(job: LogRecord, origin: Origin, partitionCount: number)
   // The job's own partition is right whichever partitioner its producer uses.
   const fallback = job.key === null ? 0 : partitionForKey(job.key, partitionCount)
   const { key, value, headers } = job
-  const { timestampMs = job.timestampMs } = origin
   return {
     key,
     value,
     headers: withoutStamps(headers).filter((header) => header.key !== RECEIPT_HEADER),
-    // In a repartition topic, the timestamp is the event time, which selects the window.
-    ...(isRepartitionTopic(origin.group, origin.topic) && { timestampMs }),
     partition: origin.partition < partitionCount ? origin.partition : fallback,
   }
 }

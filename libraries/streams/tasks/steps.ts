@@ -7,7 +7,6 @@
  */
 import { messageOf, UserError } from '../../../base/errors.ts'
 import type { RecordHeader } from '../../../base/wire/batch/records.ts'
-import { isRepartitionTopic } from '../../client/admin/stream-topics.ts'
 import { deadLettersOf } from '../../client/dead-letters.ts'
 import type { ConsumedRecord } from '../../client/fetched-batches.ts'
 import type { Log } from '../../client/observe/log.ts'
@@ -249,15 +248,8 @@ export class Steps {
     }
     logDeadLetter(log, topic, error)
     onDrop(node, 'skipped')
-    const { position, record } = failed
-    const isInternal = position !== undefined && isRepartitionTopic(app, position.topic)
-    // A replay would also reach the topic's other readers, which may have processed the record.
-    const readers = this.#plan.part.nodes.filter(
-      (one) => one.source?.topic.name === position?.topic,
-    )
-    const isComputed = position !== undefined && (failed.isWhole !== true || readers.length > 1)
-    const isResult = isInternal || isComputed ? isComputed : undefined
-    const about = { group: app, deliveryCount: attempts, thrown: cause, isResult }
+    const { record } = failed
+    const about = { group: app, deliveryCount: attempts, thrown: cause }
     const letters = deadLettersOf({ ...failed, ...about })
     const letter = letters.find((one) => sizeOf(one) <= topics.maxBytes(topic)) ?? letters.at(-1)!
     this.#outputs.push({ topic, record: { ...letter, timestampMs: record.timestampMs } })
