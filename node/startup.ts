@@ -153,8 +153,9 @@ export async function joinCluster(
   held.member = member
   await member.start()
   const clusterId = await catchUp(recovered, member)
-  expectNoLostPeers(settings, member.quorum.image.brokers.keys())
-  expectEnforced(settings, member.quorum.image.acls.size)
+  const { image } = member.quorum
+  expectNoLostPeers(settings, image.brokers.keys())
+  expectEnforced(settings, { hasUsers: image.users.size > 0, hasAcls: image.acls.size > 0 })
   return { ...recovered, member, identity: await adoptClusterId(world.disk, claim, clusterId) }
 }
 

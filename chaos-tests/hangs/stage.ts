@@ -124,7 +124,7 @@ export function withTokenListener(ports: Ports, port: number): Record<string, st
     'listener.security.protocol.map':
       'PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT',
     'sasl.enabled.mechanisms': 'OAUTHBEARER',
-    'super.users': 'User:alice',
+    'super.users': 'User:alice;User:ANONYMOUS',
     'sasl.first.users': 'SCRAM-SHA-512=[name=metrics,password=secret,scrape=true]',
   }
 }

@@ -174,6 +174,10 @@ async function checkStrangers(plan: Plan, ports: Layout): Promise<boolean> {
     const isOpen = results.includes(true)
     if (settings['ssl.client.auth'] && !settings['super.users']?.includes('ANONYMOUS'))
       assert.ok(!results[clients.findIndex(({ protocol }) => protocol === 'SSL')], 'no certificate')
+    const isDeclared =
+      settings['super.users']?.includes('ANONYMOUS') || settings['ssl.links.optional'] !== undefined
+    if (clients.some(({ protocol }) => protocol.startsWith('SASL_')))
+      assert.ok(isDeclared || !isOpen, 'open beside a listener that authenticates')
     if (place === LOCAL) isOpenLocally = isOpen
     const served = await servedTo(place, ports)
     const isPeerOpen = await acceptsPlainPeer(place, ports.controller)

@@ -7,6 +7,7 @@ import { counted } from '../../base/units.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
+import { OPEN_WARNING } from '../commands/security/user.ts'
 import { ask } from '../confirm.ts'
 import { type Format, isText, print, printResult, printStatus, yamlOf } from '../output.ts'
 import { onFile } from '../private-files.ts'
@@ -92,6 +93,7 @@ async function apply(cluster: Cluster, format: Format, file: ClusterFile, option
   else printResult({ changes, deletions, others }, format, '')
   for (const line of others) printStatus(`not in the file: ${line}`)
   for (const line of deletions) printStatus(`warning: ${line}`)
+  if (state.acls === undefined && plan.newUsers.length > 0) printStatus(OPEN_WARNING)
   if (count === 0) return printStatus('the cluster matches the file')
   if (options.dryRun === true) {
     throw new UserError(`the file would make ${counted(count, 'change')}`, EXIT.drifted)

@@ -27,7 +27,7 @@ export interface ClusterState {
   readonly quotas: readonly Quota[]
 }
 
-const EVERY_ACL = {
+export const EVERY_ACL = {
   resourceType: ANY,
   resourceName: null,
   patternType: ANY,

@@ -100,7 +100,8 @@ function settingsOf(
     values.set('node.id', nodeId)
     if (!values.has('broker.id')) values.set('broker.id', nodeId)
   }
-  const settings = new Settings(values, { notes, file: sources.file?.path })
+  const origin = { notes, file: sources.file?.path, profile: sources.profile }
+  const settings = new Settings(values, origin)
   const conflicts = new Problems()
   conflicts.check(() => notes.push(...settings.checkTogether(conflicts)))
   // A rejected setting has its default here, which may cause conflicts that the user does not have.

@@ -33,6 +33,7 @@ const OPTIONAL_CERTIFICATES = {
   [MAP]: 'SSL:SSL,CONTROLLER:SSL',
   'ssl.client.auth': 'requested',
 }
+const INTERNAL = { ...SECURE, listeners: SECURING.listeners }
 const IMAGE = { 'http.address': ':9644' }
 
 const settingsOf = (lines: Lines) => loadSettings({ flags: { 'node.id': '1', ...lines } })
@@ -65,6 +66,8 @@ describe('kafka/config/node-security', () => {
       CONTROLLER,
       SECURE,
       SECURING,
+      { ...INTERNAL, ...ACLS },
+      { ...INTERNAL, 'super.users': 'User:admin;User:ANONYMOUS' },
       { ...OPTIONAL_CERTIFICATES, ...ACLS },
       { ...OPTIONAL_CERTIFICATES, ...ACLS, 'super.users': 'User:admin;User:ANONYMOUS' },
       { ...SECURE, 'listener.name.sasl_ssl.ssl.client.auth': 'requested' },
@@ -83,6 +86,8 @@ describe('kafka/config/node-security', () => {
     const cases: readonly [Lines, string][] = [
       [{ 'advertised.listeners': 'PLAINTEXT://kafka:9092' }, 'listeners=PLAINTEXT://:9092'],
       [CERTIFIED, 'super.users=User:NAME'],
+      [INTERNAL, 'super.users=User:admin;User:ANONYMOUS'],
+      [{ ...INTERNAL, listeners: local }, `authorizer.class.name=${AUTHORIZER}`],
       [OPTIONAL_CERTIFICATES, 'Set ssl.client.auth=required'],
       [
         { ...OPTIONAL_CERTIFICATES, 'listener.name.ssl.ssl.client.auth': 'requested' },

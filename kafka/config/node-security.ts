@@ -77,7 +77,7 @@ function derive(settings: Settings): NodeSecurity {
   }
   const violations = [
     ...listenerViolations(settings),
-    ...optionalCertificateViolations(settings, clients),
+    ...anonymousViolations(settings, clients, derived),
     ...administratorViolations(settings, clients, authorization),
     ...peerViolations(settings, clients, derived),
     ...httpViolations(settings, derived),
@@ -200,21 +200,31 @@ function listenerViolations(settings: Settings): string[] {
   ]
 }
 
-/** Such a listener looks secured, but a client would gain by withholding its certificate. */
-function optionalCertificateViolations(settings: Settings, { anonymous }: Clients): string[] {
-  if (hasAuthorizer(settings)) return []
-  return anonymous
-    .filter(({ name }) => settings.securityOf(name).certificates === 'requested')
-    .map(({ name }) => {
+/** Beside clients that authenticate, the settings must say what the others may do. */
+function anonymousViolations(settings: Settings, clients: Clients, { peers }: Derived): string[] {
+  if (!clients.authenticate || hasAuthorizer(settings)) return []
+  const restrict = `apply ACLs to such clients with authorizer.class.name=${AUTHORIZER}`
+  const unrestricted = new Set([...administratorsOf(settings), ANONYMOUS])
+  const superUsers = `super.users=${[...unrestricted].join(';')}`
+  // While `ssl.links.optional` lets anyone join as a node, no listener gives more than that.
+  const isDeclared = superUsersIn(settings).includes(ANONYMOUS) || peers === 'anyone'
+  return clients.anonymous.flatMap(({ name }) => {
+    // Such a listener looks secured, but a client would gain by withholding its certificate.
+    if (settings.securityOf(name).certificates === 'requested') {
       const own = overrideName(name, 'ssl.client.auth')
       const setting = settings.statics.has(own) ? own : 'ssl.client.auth'
       return (
         `With ${setting}=requested, a client of listener ${name} that has no certificate would ` +
-        `have every permission. Set ${setting}=required, or apply ACLs to such clients with ` +
-        `authorizer.class.name=${AUTHORIZER}. To leave them unrestricted, also list ` +
-        `${ANONYMOUS} and your administrators in super.users`
+        `have every permission. Set ${setting}=required, or ${restrict}. To leave them ` +
+        `unrestricted, also set ${superUsers}`
       )
-    })
+    }
+    if (isDeclared) return []
+    return (
+      `Listener ${name} serves clients without credentials, which would have every permission. ` +
+      `Remove it, or ${restrict}. To leave them unrestricted, set ${superUsers} instead`
+    )
+  })
 }
 
 function administratorViolations(
@@ -267,14 +277,21 @@ export function expectNoLostPeers(settings: Settings, nodeIds: Iterable<number>)
   )
 }
 
-/** Throws UserError if this node would open a cluster that has ACLs to other machines. */
-export function expectEnforced(settings: Settings, aclCount: number): void {
-  if (aclCount === 0 || nodeSecurity(settings).authorization !== undefined) return
-  if (!settings.clientListeners.some(isRemote)) return
+/** Throws UserError if this node would open a cluster that has users or ACLs. */
+export function expectEnforced(
+  settings: Settings,
+  { hasUsers, hasAcls }: { readonly hasUsers: boolean; readonly hasAcls: boolean },
+): void {
+  const { clientListeners, origin } = settings
+  if (nodeSecurity(settings).authorization !== undefined || clientListeners.length === 0) return
+  // A developer switches `--secure` on and off for the same data.
+  const isTrial = origin.profile === 'dev' || origin.profile === 'test'
+  if (isTrial ? !hasAcls || !clientListeners.some(isRemote) : !hasUsers && !hasAcls) return
   throw new UserError(
-    'The cluster has ACLs, which this node would not enforce, because none of its listeners ' +
-      "authenticates. Start it with the secured cluster's settings. To give everyone every " +
-      `permission instead, add authorizer.class.name=${AUTHORIZER} and super.users=${ANONYMOUS}`,
+    `The cluster has ${hasAcls ? 'ACLs' : 'users'}, but no listener of this node authenticates, ` +
+      "so everyone would have every permission. Start it with the secured cluster's settings. " +
+      `To keep it open instead, add authorizer.class.name=${AUTHORIZER} and ` +
+      `super.users=${ANONYMOUS}`,
   )
 }
 

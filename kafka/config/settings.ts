@@ -71,6 +71,7 @@ export interface SettingsOrigin {
   readonly notes?: readonly string[]
   /** The file from which the settings were read, if any. */
   readonly file?: string | undefined
+  readonly profile?: string | undefined
 }
 
 /** Replaces static settings. Undefined removes one. */

@@ -153,6 +153,7 @@ async function prepare(
       'sasl.first.users': ['256', '512']
         .map((bits) => `SCRAM-SHA-${bits}=[name=alice,password=${PASSWORD}]`)
         .join(','),
+      'super.users': 'User:alice;User:ANONYMOUS',
       'sasl.oauthbearer.expected.issuer': issuerOf(provider),
       'sasl.oauthbearer.expected.audience': AUDIENCE,
       'delegation.token.secret.key': STORE_PASSWORD,

@@ -7,9 +7,13 @@ import { realRandom } from '../../../base/real/random.ts'
 import { ANONYMOUS, RESERVED_NAME } from '../../../base/security/acls.ts'
 import { commandOf } from '../../../base/shell-command.ts'
 import { decodeText } from '../../../base/text.ts'
+import { SECURITY_DISABLED } from '../../../base/wire/errors.ts'
+import { findAcls } from '../../../libraries/client/admin/acls.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { deleteUser, listUsers, setPassword } from '../../../libraries/client/admin/users.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { hasCode } from '../../../libraries/client/errors.ts'
+import { EVERY_ACL } from '../../apply/state.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
 import { type Format, print, printRows, printStatus } from '../../output.ts'
@@ -58,6 +62,17 @@ export function addUserCommands(program: Command): void {
         )
       }),
     )
+}
+
+export const OPEN_WARNING =
+  'warning: this cluster enforces no ACLs. While it has users, a production node ' +
+  'restarts only if it is secured or declared open; see docs/operate/authorization.md'
+
+async function enforcesAcls(cluster: Cluster): Promise<boolean> {
+  return findAcls(remoteRequests(cluster), [{ ...EVERY_ACL, principal: ANONYMOUS }]).then(
+    () => true,
+    (error: unknown) => !hasCode(error, [SECURITY_DISABLED]),
+  )
 }
 
 async function namesOf(cluster: Cluster): Promise<string[]> {
@@ -110,6 +125,7 @@ async function add(
     ? givenPassword()
     : realRandom.bytes(PASSWORD_BYTES).toString('base64url')
   await setPassword(remoteRequests(cluster), realRandom, name, password)
+  if (!(await enforcesAcls(cluster))) printStatus(OPEN_WARNING)
   printStatus(`user ${name} can now authenticate${isGiven ? '' : ' with this password:'}`)
   if (format !== 'text' && format !== 'wide')
     printRows([isGiven ? { name } : { name, password }], [], format)

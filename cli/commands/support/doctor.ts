@@ -15,12 +15,20 @@ import { RealDisk } from '../../../base/real/disk.ts'
 import { openObjectStore } from '../../../base/real/object-stores.ts'
 import { realRandom } from '../../../base/real/random.ts'
 import { systemText } from '../../../base/real/system-text.ts'
-import { expectNoLostPeers, nodeSecurity } from '../../../kafka/config/node-security.ts'
+import { CLUSTER_AUTHORIZATION_FAILED } from '../../../base/wire/errors.ts'
+import {
+  expectEnforced,
+  expectNoLostPeers,
+  nodeSecurity,
+} from '../../../kafka/config/node-security.ts'
 import { storeConfigOf } from '../../../kafka/config/object-store.ts'
 import { Problems } from '../../../kafka/config/problems.ts'
 import type { Settings } from '../../../kafka/config/settings.ts'
 import { rejectForeignDirectories } from '../../../kafka/metadata/identity/foreign-directories.ts'
-import { ClientError } from '../../../libraries/client/errors.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import { listUsers } from '../../../libraries/client/admin/users.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { ClientError, hasCode } from '../../../libraries/client/errors.ts'
 import { Bucket } from '../../../storage/tier/bucket.ts'
 import { brokersOf } from '../../client/brokers.ts'
 import { httpUrlOf } from '../../client/http-address.ts'
@@ -227,11 +235,23 @@ function ownerFindings(directories: readonly string[]): Finding[] {
   }
 }
 
-/** Only the cluster knows whether it has nodes other than the voters. */
-function peerFindings(settings: Settings, brokers: readonly { brokerId: number }[]): Finding[] {
+/** Only the cluster knows whether it has users, or nodes other than the voters. */
+async function startFindings(
+  settings: Settings,
+  cluster: Cluster,
+  brokers: readonly { brokerId: number }[],
+): Promise<Finding[]> {
   const problems = new Problems()
   const nodeIds = brokers.map(({ brokerId }) => brokerId)
   problems.check(() => expectNoLostPeers(settings, nodeIds))
+  if (nodeSecurity(settings).authorization === undefined) {
+    const users = await listUsers(remoteRequests(cluster)).catch((error: unknown) => {
+      if (!hasCode(error, [CLUSTER_AUTHORIZATION_FAILED])) throw error
+    })
+    // A cluster that hides its users enforces ACLs.
+    const stored = { hasUsers: Boolean(users?.length), hasAcls: users === undefined }
+    problems.check(() => expectEnforced(settings, stored))
+  }
   return [...problems.messages].map((says) => finding('security', 'fail', says))
 }
 
@@ -305,7 +325,8 @@ async function clusterFindings(
       const { brokers, clusterId } = await brokersOf(cluster)
       reachedId = clusterId
       findings.push(finding('cluster', 'ok', `${clusterId} with ${brokers.length} nodes`))
-      if (settings !== undefined) findings.push(...peerFindings(settings, brokers))
+      if (settings !== undefined)
+        findings.push(...(await startFindings(settings, cluster, brokers)))
       const fenced = brokers.filter((one) => one.isFenced).map((one) => one.brokerId)
       if (fenced.length > 0) {
         const advice = 'check that they are running, and that they can reach the other nodes'
