@@ -214,13 +214,13 @@ async function failingJobs({ site, monitoring }: Scene): Promise<void> {
     done++
   })
   await Promise.all(Array.from({ length: 100 }, () => mails.add('mail')))
-  await monitoring.notifies('JobsFailing', { topic: 'dlq.mails' })
+  await monitoring.notifies('JobsFailing', { topic: 'mails.dlq' })
   // The drill of blocked dead letters adds one.
   await monitoring.holds('sum(odradek_share_dead_letters_total) >= 100 <= 101')
   await monitoring.holds('sum(odradek_share_acknowledgements_total{type="reject"}) >= 100 <= 101')
   isFixed = true
   assert.match(await site.follow('JobsFailing', { QUEUE: 'mails' }), /no mail server/)
-  await monitoring.clears('JobsFailing', { topic: 'dlq.mails' })
+  await monitoring.clears('JobsFailing', { topic: 'mails.dlq' })
   assert.equal(done, 100)
 }
 
@@ -230,12 +230,12 @@ async function blockedDeadLetters({ site, monitoring }: Scene): Promise<void> {
   await scans.work({ attempts: 1 }, () => {
     throw new Error('no scanner')
   })
-  await site.odradek('topic alter dlq.scans --config max.message.bytes=100')
+  await site.odradek('topic alter scans.dlq --config max.message.bytes=100')
   await scans.add('scan')
   await monitoring.notifies('DeadLettersBlocked', { topic: 'scans' })
-  await site.follow('DeadLettersBlocked', { TOPIC: 'dlq.scans' })
+  await site.follow('DeadLettersBlocked', { TOPIC: 'scans.dlq' })
   await monitoring.clears('DeadLettersBlocked')
-  await monitoring.fires('JobsFailing', { topic: 'dlq.scans' })
+  await monitoring.fires('JobsFailing', { topic: 'scans.dlq' })
 }
 
 async function stuckQueue({ monitoring }: Scene): Promise<void> {

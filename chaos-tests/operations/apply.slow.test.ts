@@ -89,7 +89,7 @@ describe('operations/apply', function () {
     const table = await ann.table(totals)
     await until('every program has run', () => done.length === 2 && table.get('a') === 1)
     await until('the failed job is a dead letter', async () => {
-      return (await root.admin.listOffsets('dlq.shop.mails')).some(({ latest }) => latest > 0)
+      return (await root.admin.listOffsets('shop.mails.dlq')).some(({ latest }) => latest > 0)
     })
     const denials = () => cluster.nodes[0]!.log().filter((line) => line.includes('access_denied'))
     assert.deepEqual(denials(), [])

@@ -146,7 +146,7 @@ describe('chaos-tests/operations: erasing a person', function () {
     } finally {
       await mails.close()
     }
-    const topics = ['customers', 'orders', 'mails', 'dlq.mails', '*-changelog', '*-repartition']
+    const topics = ['customers', 'orders', 'mails', 'mails.dlq', '*-changelog', '*-repartition']
     await untilFound(onAllNodes(...topics.map((name) => `${name}-0/*.log`)))
     await run(BACK_UP!)
     await untilFound(['store/*/*/0/*.log', 'store/*/copies/**/*.log', 'cache/**'])

@@ -273,7 +273,7 @@ describe('odradek/queue: controls', () => {
       playQueues('large', async (all) => {
         const q = await SimQueue.open(all)
         await (await q.work({ attempts: 1 }, () => {})).close()
-        await limit(all, q, 'dlq.jobs', 1000)
+        await limit(all, q, 'jobs.dlq', 1000)
         const large = randomBytes(3000).toString('base64')
         await all.ask(q.add(large))
         const handler = () => (cause === 'crash' ? new Promise(() => {}) : Promise.reject('no'))
@@ -284,7 +284,7 @@ describe('odradek/queue: controls', () => {
           await runFor(all, 50_000)
         }
         await all.says(1, /share.dead_letter_failed.*max.message.bytes/)
-        await limit(all, q, 'dlq.jobs', 9000)
+        await limit(all, q, 'jobs.dlq', 9000)
         await q.work({}, () => {})
         await q.drained()
         const failed = await all.ask(q.inspect().deadLetters({}, string))

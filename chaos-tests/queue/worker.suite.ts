@@ -522,10 +522,10 @@ function featureTests(): void {
 
   it('does not create a dead-letter topic whose name the broker rejects', async () => {
     await using q = fixture()
-    const deadLetter = `dead-${q.name}`
+    const deadLetter = `__${q.name}`
     await assert.rejects(
       q.jobs.work({ deadLetter }, () => {}),
-      /must start with 'dlq\.'/,
+      /must not start with '__'/,
     )
     assert.equal(await topicExists(q.client.cluster, deadLetter), false)
   })

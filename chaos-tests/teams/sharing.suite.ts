@@ -60,13 +60,7 @@ describe('teams/sharing', function () {
     root = await nodes.connect('admin')
     await root.admin.createTopics(['clicks'])
     await send('clicks')
-    await using _ = await addUser(
-      'bob',
-      ...owning('b.*'),
-      ...owning('dlq.b.*'),
-      ...ofApp('shop-eu'),
-      'read topic clicks',
-    )
+    await using _ = await addUser('bob', ...owning('b.*'), ...ofApp('shop-eu'), 'read topic clicks')
     await runApp('bob', 'shop-eu')
   })
   after(async () => {
@@ -85,7 +79,7 @@ describe('teams/sharing', function () {
 async function stateOfB(prefix: string, mayWrite: boolean) {
   const { admin } = root
   const isOfB = (name: string) =>
-    name.startsWith('shop-eu') || (name.includes(prefix) && /(orders|mails)$/.test(name))
+    name.startsWith('shop-eu') || (name.includes(prefix) && /(orders|mails|dlq)$/.test(name))
   const state: Record<string, unknown> = {
     acls: (await admin.listAcls()).map((one) => JSON.stringify(one)).sort(),
     quotas: await admin.listQuotas(),
@@ -189,7 +183,7 @@ function roleTests(): void {
   for (const creator of ['first', 'admin']) {
     it(`serves the six queue roles on a topic that ${creator} has created`, async () => {
       const name = `jobs-${creator}`
-      const [topic, group, letters] = [`topic ${name}`, `group ${name}`, `topic dlq.${name}`]
+      const [topic, group, letters] = [`topic ${name}`, `group ${name}`, `topic ${name}.dlq`]
       const working = [
         `read ${topic}`,
         `read,describeConfigs ${group}`,

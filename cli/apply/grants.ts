@@ -55,7 +55,9 @@ export const PURPOSES = {
     needs: [
       ['topic', 'NAME', 'read', 'describeConfigs'],
       ['group', 'GROUP', 'read', 'alterConfigs'],
-      ['topic', 'dlq.NAME', 'create', 'write', 'alterConfigs'],
+      ['topic', 'NAME.dlq', 'create', 'write', 'describeConfigs'],
+      // A queue that already has this topic keeps it.
+      ['topic', 'dlq.NAME', 'create', 'write', 'describeConfigs'],
     ],
   },
   stream: {

@@ -56,7 +56,7 @@ export function addQueueCommands(program: Command): void {
     )
   const forOne = (name: string, description: string) =>
     forGroup(name, description)
-      .option('--dead-letter <topic>', "Dead-letter topic (default: the group's, or dlq.QUEUE)")
+      .option('--dead-letter <topic>', "Dead-letter topic (default: the group's, or QUEUE.dlq)")
       .option('-k, --key <key>', 'Select only the jobs with this key')
   const run = (action: typeof describe) => (name: string, options: QueueOptions) =>
     withCluster(options, (cluster, format) => action(cluster, name, options, format))

@@ -340,6 +340,9 @@ function checkShareTopics(current: Overrides, next: Overrides, settings: Setting
 /** Checks that group settings are within the broker's corresponding `.min.` and `.max.` bounds. */
 function checkGroup(overrides: Overrides, settings: Settings): string | undefined {
   const deadLetterTopic = overrides.get('errors.deadletterqueue.topic.name')?.trim() ?? ''
+  if (deadLetterTopic.startsWith('__')) {
+    return `The name of the dead-letter topic '${deadLetterTopic}' must not start with '__'`
+  }
   const prefix = settings.raw('errors.deadletterqueue.topic.name.prefix') ?? ''
   if (deadLetterTopic !== '' && !deadLetterTopic.startsWith(prefix)) {
     return `The name of the dead-letter topic '${deadLetterTopic}' must start with '${prefix}'`

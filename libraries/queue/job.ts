@@ -96,7 +96,7 @@ export interface GroupOptions {
 }
 
 export interface DeadLetterOptions extends GroupOptions {
-  /** The dead-letter topic. Default: the group's, or `dlq.QUEUE`. */
+  /** The dead-letter topic. Default: the group's, or `QUEUE.dlq`. */
   readonly deadLetter?: string | undefined
 }
 
@@ -179,7 +179,7 @@ export interface WorkOptions<T = unknown> {
   readonly timeout?: Duration | undefined
   /** The most attempts that all workers start in any interval, or false for none. Odradek only. */
   readonly rateLimit?: RateLimit | false | undefined
-  /** The topic for jobs that fail for good, or false for none. Default: `dlq.QUEUE`. */
+  /** The topic for jobs that fail for good, or false for none. Default: `QUEUE.dlq`. */
   readonly deadLetter?: string | false | undefined
   /** The share group. Each group receives every job. Default: the name of the queue. */
   readonly group?: string | undefined

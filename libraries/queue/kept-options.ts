@@ -5,6 +5,7 @@
 import {
   DEAD_LETTER_TOPIC,
   DELIVERY_LIMIT,
+  deadLetterNamesOf,
   type QueueSettings,
 } from '../client/admin/queue-settings.ts'
 import type { Log } from '../client/observe/log.ts'
@@ -78,6 +79,8 @@ export function logDifferences<T>(asked: Plan<T>, plan: Plan<T>, stored: QueueSe
   }
   const old = stored.get(DEAD_LETTER_TOPIC)
   if (old === undefined) return
-  const own = asked.isDefault.deadLetter ? `dlq.${queue}` : asked.deadLetter
+  const names = deadLetterNamesOf(queue)
+  const usual = old === names.prefixed ? old : names.own
+  const own = asked.isDefault.deadLetter ? usual : asked.deadLetter
   report('deadLetter', old || false, own ?? false, plan.deadLetter ?? false)
 }

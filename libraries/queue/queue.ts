@@ -3,7 +3,7 @@
  *
  *     const mails = queue('mails', json<{ to: string }>(), { brokers: 'localhost:9092' })
  *     await mails.add({ to: 'user@example.com' })
- *     await mails.work({ concurrency: 20, deadLetter: 'dlq.mails' }, (mail) => send(mail))
+ *     await mails.work({ concurrency: 20 }, (mail) => send(mail))
  */
 import { inTime } from '../../base/clock.ts'
 import { UserError } from '../../base/errors.ts'

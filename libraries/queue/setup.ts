@@ -21,6 +21,7 @@ import {
   brokerDefaultOf,
   DEAD_LETTER_TOPIC,
   DELIVERY_LIMIT,
+  deadLetterNamesOf,
   declareQueue,
   featureLevelOf,
   type QueueSettings,
@@ -39,6 +40,7 @@ import {
   writeConfigs,
 } from '../client/admin/setup.ts'
 import { topicSetting } from '../client/admin/topic-setting.ts'
+import { readMetadata } from '../client/admin/topics.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { contextOf, hasCode } from '../client/errors.ts'
 import type { Log } from '../client/observe/log.ts'
@@ -173,16 +175,19 @@ export async function prepareGroup<T>(cluster: Cluster, asked: Plan<T>, log: Log
           { ...plan, deadLetter },
         ]
       : [{ ...plan, deadLetter }]
-  const stored = found.current.get(DEAD_LETTER_TOPIC) || `dlq.${topic}`
-  const defaults = isForeign(DEAD_LETTER_TOPIC) ? [`dlq.${topic}`, stored] : [stored]
-  const deadLetters = plan.isDefault.deadLetter ? [...new Set(defaults)] : [plan.deadLetter]
+  const stored = found.current.get(DEAD_LETTER_TOPIC)
+  const needsName = plan.isDefault.deadLetter && (!stored || isForeign(DEAD_LETTER_TOPIC))
+  const names = needsName ? await defaultDeadLetters(cluster, topic) : []
+  const deadLetters = plan.isDefault.deadLetter
+    ? [...new Set([...names, stored || []].flat())]
+    : [plan.deadLetter]
   // The ACLs may not allow a default, in which case the next one applies.
-  const failures: unknown[] = []
+  const failures = new Map<string | undefined, unknown>()
   for (const candidate of deadLetters.flatMap(plans)) {
     const configured = await configure(found, candidate).catch((error: unknown) => {
       if (error instanceof AttemptsError) throw error
       if (!(error instanceof UserError || hasCode(error, INVALID))) throw error
-      failures.push(error)
+      failures.set(candidate.deadLetter, error)
     })
     if (configured === undefined) continue
     await expectQueue(cluster, topic)
@@ -190,10 +195,19 @@ export async function prepareGroup<T>(cluster: Cluster, asked: Plan<T>, log: Log
     logDifferences(asked, candidate, kept, log)
     return configured
   }
-  const failure = failures.at(-1) as Error
+  const failure = failures.get((plan.isDefault.deadLetter && stored) || deadLetters[0]) as Error
   // The advice for a group that the worker may not configure also makes the topic a queue.
   if (!hasCode(failure.cause, [GROUP_AUTHORIZATION_FAILED])) await expectQueue(cluster, topic)
   throw failure
+}
+
+/** Returns the names to try in turn. The ACLs or the broker may allow only the prefixed one. */
+async function defaultDeadLetters(cluster: Cluster, queue: string): Promise<string[]> {
+  const { own, prefixed } = deadLetterNamesOf(queue)
+  const requests = remoteRequests(cluster)
+  // A request for a topic outside the worker's prefix would be denied, and appear in the audit log.
+  const { topics } = await requests.retried(() => readMetadata(requests, null))
+  return topics.some(({ name }) => name === prefixed) ? [prefixed] : [own, prefixed]
 }
 
 async function expectQueue(cluster: Cluster, topic: string): Promise<void> {

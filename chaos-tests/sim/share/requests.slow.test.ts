@@ -140,7 +140,7 @@ describe('chaos-tests/sim: share groups', () => {
 
   scenario('holds a dead letter until its topic exists and opts in', async (all, member) => {
     const copy = { 'errors.deadletterqueue.copy.record.enable': 'true' }
-    await assert.rejects(configure(all, { 'errors.deadletterqueue.topic.name': 'orders' }))
+    await assert.rejects(configure(all, { 'errors.deadletterqueue.topic.name': '__orders' }))
     await configure(all, { 'errors.deadletterqueue.topic.name': 'dlq.jobs', ...copy })
     await all.ask(member.acknowledge(1, [ack(0, REJECT), ack(1), ack(2)], -1))
     await all.make('dlq.jobs', [1])

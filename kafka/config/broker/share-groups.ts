@@ -10,9 +10,10 @@ export const SHARE_GROUPS_SETTINGS: readonly Setting[] = [
   bool('errors.deadletterqueue.auto.create.topics.enable', false, null, CLUSTER).is(
     'Whether the broker creates the dead-letter topic of a share group if it does not exist.',
   ),
-  text('errors.deadletterqueue.topic.name.prefix', 'dlq.', null, CLUSTER).is(
+  text('errors.deadletterqueue.topic.name.prefix', '', null, CLUSTER).is(
     'The prefix that the name of every dead-letter topic must have. An empty value allows any ' +
       'name.',
+    { kafkaDefault: 'dlq.' },
   ),
   int('group.share.assignment.interval.ms', 1000, atLeast(0), CLUSTER).hasNoEffect(
     'the assignment of a share group is computed as soon as it is needed.',

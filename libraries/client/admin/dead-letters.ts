@@ -13,7 +13,12 @@ import { between, callback, checkFlags, text } from '../options/values.ts'
 import { Producer, sizeOf } from '../producer.ts'
 import { NotReadyError, whenReady } from '../topics/codec.ts'
 import type { HandlerContext } from '../types.ts'
-import { DEAD_LETTER_TOPIC, featureLevelOf, readQueueSettings } from './queue-settings.ts'
+import {
+  DEAD_LETTER_TOPIC,
+  deadLetterNamesOf,
+  featureLevelOf,
+  readQueueSettings,
+} from './queue-settings.ts'
 import {
   addAgain,
   type DeadLetter,
@@ -115,20 +120,21 @@ export class DeadLetters {
   ): Promise<DeadLetters | undefined> {
     const { group = queue } = options
     const key = keyOf(options)
-    let topic = options.deadLetter
+    let names = [options.deadLetter!]
     let [isUnused, isQueue] = [false, false]
-    if (topic === undefined) {
+    if (options.deadLetter === undefined) {
       const settings = await readQueueSettings(remoteRequests(cluster), { queue, group })
-      topic = settings.get(DEAD_LETTER_TOPIC) || `dlq.${queue}`
-      isQueue = Boolean(settings.get(DEAD_LETTER_TOPIC))
-      isUnused = settings.has(SHARE_TOPICS) && settings.get(DEAD_LETTER_TOPIC) === ''
+      const stored = settings.get(DEAD_LETTER_TOPIC)
+      const { own, prefixed } = deadLetterNamesOf(queue)
+      names = stored ? [stored] : [prefixed, own]
+      isQueue = Boolean(stored)
+      isUnused = settings.has(SHARE_TOPICS) && stored === ''
     }
     // A group without dead letters may have earlier ones, but needs no ACL for them.
-    const exists = await topicExists(cluster, topic).catch((error: unknown) => {
-      if (isUnused && hasCode(error, [TOPIC_AUTHORIZATION_FAILED])) return false
-      throw error
+    const topic = await firstExisting(cluster, names).catch((error: unknown) => {
+      if (!isUnused || !hasCode(error, [TOPIC_AUTHORIZATION_FAILED])) throw error
     })
-    if (!exists) return undefined
+    if (topic === undefined) return undefined
     const lettersOf = (queue: string) =>
       new DeadLetters(cluster, topic, { queue, group }, key, before)
     const letters = lettersOf(queue)
@@ -514,4 +520,19 @@ export async function replayDeadLetters<T, C>(
   const replayed = await (handler ? letters?.handle(replay, prepare) : letters?.replay(replay))
   const { held, unverified, duplicate: duplicates, ...others } = counts
   return { replayed: replayed ?? 0, duplicates, ...others, unverified: held + unverified }
+}
+
+/** Throws if none exists that the user may describe, because another one may have the letters. */
+async function firstExisting(cluster: Cluster, names: readonly string[]) {
+  let denial: unknown
+  for (const name of names) {
+    try {
+      if (await topicExists(cluster, name)) return name
+    } catch (error) {
+      if (!hasCode(error, [TOPIC_AUTHORIZATION_FAILED])) throw error
+      denial = error
+    }
+  }
+  if (denial !== undefined) throw denial
+  return undefined
 }

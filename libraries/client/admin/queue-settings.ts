@@ -39,6 +39,15 @@ const GROUP_SOURCE = 8
 const POLL_MS = 20
 const SPREAD_MS_MAX = 5000
 
+/**
+ * The dead-letter topic of a queue whose group names none is `own`, which an ACL for the queue's
+ * prefix covers, unless `prefixed` exists. That name meets Kafka's default rule for such topics.
+ */
+export const deadLetterNamesOf = (queue: string) => ({
+  own: `${queue}.dlq`,
+  prefixed: `dlq.${queue}`,
+})
+
 export async function readQueueSettings(
   requests: AdminRequests,
   { queue, group }: QueueGroup,

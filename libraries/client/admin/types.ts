@@ -305,7 +305,7 @@ export interface Quota {
 export interface ReplayOptions<Handler = never> {
   /** The share group of the workers. Default: the name of the queue. */
   readonly group?: string | undefined
-  /** The dead-letter topic. Default: the group's, or `dlq.QUEUE`. */
+  /** The dead-letter topic. Default: the group's, or `QUEUE.dlq`. */
   readonly deadLetter?: string | undefined
   /** Selects only the dead letters with this key. */
   readonly key?: string | undefined
