@@ -150,6 +150,12 @@ export type NewPayload = Infer<typeof NewPayload>
 
 export const NewRecord = named('NewRecord', {
   partition: optional(partitionIndex),
+  partitioner: optional(
+    oneOf(
+      ['java', 'librdkafka', 'kafkajs-legacy'],
+      "By default, a key is placed as the topic's own keys are.",
+    ),
+  ),
   key: optional(nullable(NewPayload)),
   value: nullable(NewPayload, 'Null produces a tombstone.'),
   headers: optional(list(object({ name: text(), value: nullable(NewPayload) }), undefined, 10_000)),

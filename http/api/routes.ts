@@ -514,7 +514,12 @@ const RECORD_ROUTES = {
     summary: 'Produce one record with acks=all',
     needs: ['changes'],
     request: object({ topic: topicName, record: NewRecord, ...PRODUCE_PLAN, dryRun }),
-    response: object({ ...CHANGE, ...PRODUCE_PLAN, partition: int(), offset: nullable(int64()) }),
+    response: object({
+      ...CHANGE,
+      ...PRODUCE_PLAN,
+      partition: nullable(int(), 'A tombstone goes to all partitions with its key, if any has it.'),
+      offset: nullable(int64()),
+    }),
   },
 } as const
 

@@ -6,18 +6,26 @@ import { INVALID_RECORD, MESSAGE_TOO_LARGE } from '../../base/wire/errors.ts'
 import { isInternalTopic } from '../../base/wire/topic-names.ts'
 import { produce } from '../../kafka/api/00-produce.ts'
 import { leaderOf, type TopicImage } from '../../kafka/metadata/image/image.ts'
-import { partitionForKey } from '../../libraries/client/partitioner.ts'
+import { keyPlacementOf } from '../../libraries/client/admin/key-placement.ts'
+import { PARTITIONERS } from '../../libraries/client/partitioner.ts'
 import { type Part, unframe } from '../../libraries/schemas/framing.ts'
 import { RestClient } from '../../libraries/schemas/rest-client.ts'
 import { RegistryError, type Transport } from '../../libraries/schemas/rest-types.ts'
 import { subjectOf } from '../../libraries/schemas/subjects.ts'
 import type { NewPayload, NewRecord } from '../api/records.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
+import { adminRequests } from '../cluster/admin-requests.ts'
 import { topicValue } from '../cluster/placement.ts'
 import { CHANGE_TIMEOUT_MS, type UserCluster } from '../cluster/user-cluster.ts'
 import type { DecoderPool } from '../decoder/decoder-pool.ts'
 import { registryFor } from '../registry/access.ts'
-import { expectSuccess, invalidRequest, kafkaError, planOutdated } from '../server/errors.ts'
+import {
+  asConflict,
+  expectSuccess,
+  invalidRequest,
+  kafkaError,
+  planOutdated,
+} from '../server/errors.ts'
 import type { ApiContext } from '../server/handlers.ts'
 
 const ACKS_ALL = -1
@@ -79,24 +87,35 @@ export async function produceHandler(
       return { key: header.name, value: bytesOf(header.value, `record.headers[${at}].value`) }
     }),
   }
-  const isFree = record.partition === undefined && content.key === null
-  const chosen = record.partition ?? partitionFor(cluster, topic, content.key)
-  const partition = plan?.partition ?? chosen
-  if (!isFree && partition !== chosen) throw planOutdated(`Topic ${name} has got more partitions`)
-  cluster.leader(name, partition)
+  const { partitions: chosen, isFree, warning } = await placed(cluster, topic, record, content)
+  const partitions = isFree && plan ? [plan.partition] : chosen
+  const [partition] = partitions
+  if (plan && plan.partition !== partition)
+    throw planOutdated(`The key now belongs to another partition of topic ${name}`)
+  const command = commandFor(cluster, name, isFree ? { ...record, partition } : record)
+  if (partition === undefined) {
+    const summary = `No record of ${name} has this key, so there is nothing to delete.`
+    return { isApplied: false, summary, command, partition: null, offset: null }
+  }
+  for (const one of partitions) cluster.leader(name, one)
   const warnings = registry === undefined ? '' : await schemaWarnings(registry, name, content)
   if (dryRun) checkAcceptable(cluster, name, content)
-  const offset = dryRun ? null : await produceRecord(cluster, { topic: name, partition }, content)
+  const offsets: number[] = []
+  for (const partition of dryRun ? [] : partitions)
+    offsets.push(await produceRecord(cluster, { topic: name, partition }, content))
   const what =
     content.value === null ? 'a tombstone' : `a value of ${counted(content.value.length, 'byte')}`
-  const place = offset === null ? '' : ` at offset ${offset}`
+  const places = partitions.map(
+    (one, at) => `${name}-${one}${dryRun ? '' : ` at offset ${offsets[at]}`}`,
+  )
+  const doubt = warning === undefined ? '' : ` Warning: ${warning}.`
   return {
     isApplied: !dryRun,
-    summary: `Produce ${what} to ${name}-${partition}${place}.${warnings}`,
-    command: commandFor(cluster, name, isFree ? { ...record, partition } : record),
+    summary: `Produce ${what} to ${places.join(' and ')}.${warnings}${doubt}`,
+    command,
     plan: { partition },
     partition,
-    offset: offset === null ? null : String(offset),
+    offset: dryRun ? null : String(offsets[0]),
   }
 }
 
@@ -126,15 +145,33 @@ function checkAcceptable(cluster: UserCluster, topic: string, content: RecordCon
   throw kafkaError(MESSAGE_TOO_LARGE, message)
 }
 
-/** A record without a key may go to any partition that has a leader. */
-function partitionFor(
-  { image, clock }: UserCluster,
+/** A record that `isFree`, such as one without a key, may go to any partition with a leader. */
+async function placed(
+  cluster: UserCluster,
   topic: TopicImage,
-  key: Buffer | null,
-): number {
-  if (key !== null) return partitionForKey(key, topic.partitions.length)
-  const online = topic.partitions.filter((partition) => leaderOf(image, partition) >= 0)
-  return online[clock.nowMs() % online.length]?.index ?? 0
+  record: NewRecord,
+  { key, value }: RecordContent,
+): Promise<{ partitions: readonly number[]; isFree?: true; warning?: string | undefined }> {
+  if (record.partition !== undefined) {
+    if (record.partitioner === undefined) return { partitions: [record.partition] }
+    throw invalidRequest('`partition` and `partitioner` cannot be used together')
+  }
+  if (key !== null) {
+    const { partitioner, partitions, warning } = await keyPlacementOf(
+      adminRequests(cluster),
+      topic.name,
+      {
+        partitioner: record.partitioner,
+        deletedKey: value === null ? key : undefined,
+        advice: 'choose the partitioner of its producers, or a partition',
+      },
+    ).catch(asConflict('UNKNOWN_PARTITIONER'))
+    if (partitions !== undefined) return { partitions }
+    const partition = PARTITIONERS[partitioner](key, topic.partitions.length)
+    if (partition !== undefined) return { partitions: [partition], warning }
+  }
+  const online = topic.partitions.filter((one) => leaderOf(cluster.image, one) >= 0)
+  return { partitions: [online[cluster.clock.nowMs() % online.length]?.index ?? 0], isFree: true }
 }
 
 /** Decodes strictly, because `Buffer.from` skips or replaces whatever it cannot convert. */
@@ -164,7 +201,7 @@ function bytesOf(payload: NewPayload | null, field: string): Buffer | null {
 function commandFor(
   cluster: UserCluster,
   topic: string,
-  { key, value, headers = [], partition }: NewRecord,
+  { key, value, headers = [], partition, partitioner }: NewRecord,
 ): string {
   const isText = (payload: NewPayload | null) => ['text', 'json'].includes(payload?.encoding ?? '')
   const payloads = [value, ...(key ? [key] : []), ...headers.map((header) => header.value)]
@@ -175,6 +212,9 @@ function commandFor(
     [
       ...(key ? [`--key=${key.data}`] : []),
       ...(partition === undefined ? [] : [`--partition=${partition}`]),
+      ...(partitioner === undefined || partition !== undefined
+        ? []
+        : [`--partitioner=${partitioner}`]),
       ...headers.map((header) => `--header=${header.name}=${header.value!.data}`),
     ],
   )

@@ -7,11 +7,11 @@ import { expectReplayable } from '../../libraries/client/admin/replay.ts'
 import type { QueueReplay, ReplayPlan } from '../api/groups.ts'
 import type { RequestOf } from '../api/routes.ts'
 import { adminRequests } from '../cluster/admin-requests.ts'
-import { HttpError } from '../server/errors.ts'
+import { asConflict, HttpError } from '../server/errors.ts'
 import type { ApiContext } from '../server/handlers.ts'
 import { lettersCommand, lettersText, PendingLetters } from './pending-letters.ts'
 import type { RecordReader } from './record-reader.ts'
-import { asConflict, replayInOrder } from './replay.ts'
+import { replayInOrder } from './replay.ts'
 
 /** These keep a step within a few seconds. */
 const STEP_JOBS_MAX = 25
@@ -28,7 +28,9 @@ export async function replayQueue(
   const ranges = found.map(({ range }) => range)
   const plan = given ?? { ranges, replayed: 0, skipped: 0, failed: 0, firstError: null }
   for (const queue of new Set(ranges.map((range) => range.queue)))
-    await expectReplayable(adminRequests(context.cluster), { queue, group }, 0).catch(asConflict)
+    await expectReplayable(adminRequests(context.cluster), { queue, group }, 0).catch(
+      asConflict('REPLAY_REJECTED'),
+    )
   const flags = [`--group=${group}`, ...(options.allowUnverified ? ['--allow-unverified'] : [])]
   const command = lettersCommand(context.cluster, 'replay', found, flags)
   const { jobs, next } = await step(reader, letters, plan, options, context)

@@ -1,6 +1,5 @@
 /** Verifies dead letters, and produces their jobs to their queues again. */
 
-import { UserError } from '../../base/errors.ts'
 import type { ReplayProgress } from '../../base/wire/queue/replay-progress.ts'
 import {
   addAgain,
@@ -18,7 +17,7 @@ import type { RequestOf } from '../api/routes.ts'
 import { adminRequests } from '../cluster/admin-requests.ts'
 import { int64Of } from '../cluster/lists.ts'
 import { settled } from '../cluster/retries.ts'
-import { expectPermission, HttpError, invalidRequest } from '../server/errors.ts'
+import { asConflict, expectPermission, HttpError, invalidRequest } from '../server/errors.ts'
 import type { ApiContext } from '../server/handlers.ts'
 import { OriginChecks } from './origin-checks.ts'
 import { produceRecord, writableTopic } from './produce.ts'
@@ -51,7 +50,9 @@ export async function replayInOrder(
   let stoppedAt: number | undefined
   for (const [at, job] of inLogOrder.entries()) {
     const found = await settled(
-      replay(reader, origins, { topic, ...job }, context, options).catch(asConflict),
+      replay(reader, origins, { topic, ...job }, context, options).catch(
+        asConflict('REPLAY_REJECTED'),
+      ),
     )
     const isFailed = found instanceof HttpError
     outcomes.set(job, isFailed ? failed(found.message) : found)
@@ -129,12 +130,6 @@ async function replay(
       ? `The job was produced, but is not marked as replayed: ${failure.message}`
       : null
   return { target, isSkipped: false, isUnverified, error }
-}
-
-export function asConflict(error: unknown): never {
-  if (!(error instanceof UserError)) throw error
-  const message = error.message[0]!.toUpperCase() + error.message.slice(1)
-  throw new HttpError(409, 'REPLAY_REJECTED', message)
 }
 
 /** Throws if the progress could not be stored, which must be known before a job is produced. */

@@ -1,5 +1,6 @@
 /** The errors with which the HTTP API responds. */
 
+import { UserError } from '../../base/errors.ts'
 import type { Operation, Resource } from '../../base/security/acls.ts'
 import { errorName, isRetriableCode, NONE } from '../../base/wire/errors.ts'
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
@@ -56,6 +57,14 @@ export function kafkaError(errorCode: number, message: string): HttpError {
 export function httpErrorOf(error: unknown): HttpError | undefined {
   if (error instanceof KafkaError) return kafkaError(error.code, error.message)
   return error instanceof HttpError ? error : undefined
+}
+
+/** Returns a function that rethrows the UserError of an admin operation with the status 409. */
+export function asConflict(code: string): (error: unknown) => never {
+  return (error) => {
+    if (!(error instanceof UserError)) throw error
+    throw new HttpError(409, code, error.message[0]!.toUpperCase() + error.message.slice(1))
+  }
 }
 
 /** Throws HttpError if a Kafka response failed. `action` completes "Failed to ...". */

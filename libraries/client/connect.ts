@@ -11,7 +11,7 @@ import { hostOf, LIBRARY_OPTIONS } from './options/host.ts'
 import { interruptibly } from './options/signals.ts'
 import { between, oneOf, text, wholeMs } from './options/values.ts'
 import { registerParent } from './parent.ts'
-import { PARTITIONERS } from './partitioner.ts'
+import { PARTITIONER_NAMES, PARTITIONERS } from './partitioner.ts'
 import type { Client, ClientOptions } from './types.ts'
 
 const CLIENT_OPTIONS: OptionNames<ClientOptions> = {
@@ -40,7 +40,7 @@ export async function connect(options: ClientOptions): Promise<Client> {
     compression: oneOf('compression', compression, CODECS),
     deliveryTimeoutMs: wholeMs('deliveryTimeout', deliveryTimeout, 1),
     bufferBytes: between('maxBufferedBytes', maxBufferedBytes, 1, Number.MAX_SAFE_INTEGER),
-    partitioner: PARTITIONERS[oneOf('partitioner', partitioner, Object.keys(PARTITIONERS))]!,
+    partitioner: PARTITIONERS[oneOf('partitioner', partitioner, PARTITIONER_NAMES)],
     rack: rack === undefined ? undefined : text('rack', rack),
   }
   const cluster = clusterOf(access, settings.deliveryTimeoutMs)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import * as zlib from 'node:zlib'
 import * as fc from 'fast-check'
 import kafkajs, { type PartitionerArgs } from 'kafkajs'
-import { PARTITIONERS } from './partitioner.ts'
+import { PARTITIONERS, type PartitionerName } from './partitioner.ts'
 
 const ofKafkaJs =
   (create: () => (given: PartitionerArgs) => number) => (key: Buffer, length: number) => {
@@ -24,7 +24,7 @@ describe('libraries/client/partitioner', () => {
     it(`places keys like ${name}`, async () => {
       const keys = fc.uint8Array({ maxLength: 40, size: 'max' }).map((bytes) => Buffer.from(bytes))
       const agrees = fc.property(keys, fc.integer({ min: 1, max: 100 }), (key, count) => {
-        assert.equal(PARTITIONERS[name]!(key, count), expected(key, count))
+        assert.equal(PARTITIONERS[name as PartitionerName](key, count), expected(key, count))
       })
       await fc.assert(agrees, { numRuns: 1000 })
     })

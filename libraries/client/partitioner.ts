@@ -34,7 +34,10 @@ export function partitionForKey(key: Uint8Array, count: number): number {
 /** Returns undefined for a key that can go to any partition. */
 export type Partitioner = (key: Uint8Array, count: number) => number | undefined
 
-export const PARTITIONERS: Readonly<Record<string, Partitioner>> = {
+export const PARTITIONER_NAMES = ['java', 'librdkafka', 'kafkajs-legacy'] as const
+export type PartitionerName = (typeof PARTITIONER_NAMES)[number]
+
+export const PARTITIONERS: Readonly<Record<PartitionerName, Partitioner>> = {
   java: partitionForKey,
   librdkafka: (key, count) => (key.length === 0 ? undefined : crc32(key) % count),
   'kafkajs-legacy': (key, count) => (legacyMurmur2(key) & 0x7fff_ffff) % count,

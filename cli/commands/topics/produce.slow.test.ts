@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { crc32 } from 'node:zlib'
 import { PROGRAM } from '../../../base/testing/program.ts'
 import { skip } from '../../../base/testing/skip.ts'
 import { variants } from '../../../base/testing/test-run.ts'
@@ -138,6 +139,32 @@ describe('cli/commands/topics/produce and consume', () => {
       assert.deepEqual(tombstones.map((one) => one.partition).sort(), partitions)
     }
     assert.match((await run('produce people -k joe --tombstone')).err, /no record .*sent 0/s)
+  })
+
+  it('keeps the keys of librdkafka in their partitions, also in the advised copy', async () => {
+    const keys = Array.from({ length: 30 }, (_, at) => `key${at}`)
+    const lines = keys.map((key) => `${key}:row\n`).join('')
+    await run('topic create rows-v1 -p 3 --config cleanup.policy=compact')
+    await run('produce rows-v1 -K : --partitioner librdkafka', lines)
+    assert.equal((await run('produce rows-v1 -K :', `${lines}new:row\n`)).code, 0)
+    const { err } = await run('topic alter rows-v1 --partitions 5')
+    const [create, , copy] = err.match(/(?<=npx odradek ).*?(?= &&| \||$)/gm)!
+    await run(create!)
+    const records = await read('rows-v1 -o json')
+    assert.match((await run('produce rows-v1-v2 --repartition', records)).err, /--partitioner/)
+    await run(copy!, records)
+    const copied = String(await read('rows-v1-v2 -o json'))
+    for (const [text, count] of [
+      [String(records), 3],
+      [copied, 5],
+    ] as const) {
+      const all = text
+        .trim()
+        .split('\n')
+        .map((line) => JSON.parse(line))
+      assert.equal(all.length, 61)
+      for (const { key, partition } of all) assert.equal(partition, crc32(key) % count)
+    }
   })
 
   it('sends a value that follows a header', async () => {

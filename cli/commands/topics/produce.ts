@@ -2,8 +2,15 @@
 import { createReadStream } from 'node:fs'
 import { type Command, Option } from 'commander'
 import { UserError } from '../../../base/errors.ts'
+import { keyPlacementOf } from '../../../libraries/client/admin/key-placement.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { KafkaError } from '../../../libraries/client/errors.ts'
+import {
+  PARTITIONER_NAMES,
+  PARTITIONERS,
+  type PartitionerName,
+} from '../../../libraries/client/partitioner.ts'
 import { Producer, type ProducerRecord } from '../../../libraries/client/producer.ts'
 import type { MapEntries } from '../../../libraries/schemas/schema.ts'
 import { mapEntriesOption, type RegistryOptions, registryOption } from '../../client/registry.ts'
@@ -19,6 +26,7 @@ interface ProduceOptions extends SharedOptions, RecordOptions, RegistryOptions {
   readonly compression: (typeof CODECS)[number]
   readonly file?: string
   readonly tombstone?: boolean
+  readonly partitioner?: PartitionerName
 }
 
 const PROGRESS_MS = 3000
@@ -56,6 +64,14 @@ export function addProduceCommand(program: Command): void {
     )
     .option('--timestamp-field <name>', 'Take the timestamp from this CSV column or JSON field')
     .option('-p, --partition <n>', 'Produce to this partition')
+    .addOption(
+      new Option(
+        '--partitioner <client>',
+        "Place keys as this client does (default: as the topic's own keys are placed)",
+      )
+        .choices(PARTITIONER_NAMES)
+        .conflicts('partition'),
+    )
     .option('-H, --header <name=value...>', 'Headers to add to every record')
     .addOption(
       new Option('-z, --compression <codec>', 'Compression codec').choices(CODECS).default('none'),
@@ -109,7 +125,20 @@ async function produce(this: Command, topic: string, named: string | undefined) 
   const { encode, readLines } = await conversionsOf(topic, options)
   const single = plain && encode ? await encode(plain) : plain
   await withCluster(options, async (cluster) => {
+    let partitioner = PARTITIONERS.java
+    const place: Sending['place'] = async (deletedKey) => {
+      const placement = await keyPlacementOf(remoteRequests(cluster), topic, {
+        partitioner: options.partitioner,
+        deletedKey,
+        isCopy: options.repartition,
+        advice: `pass the --partitioner of its producers: ${PARTITIONER_NAMES.join(', ')}`,
+      })
+      if (placement.warning !== undefined) printStatus(`warning: ${placement.warning}`)
+      partitioner = PARTITIONERS[placement.partitioner]
+      return placement.partitions
+    }
     const producer = new Producer(cluster, {
+      partitioner: (key, count) => partitioner(key, count),
       compression: options.compression,
       deliveryTimeoutMs: cluster.options.timeoutMs,
       stopsAtFailure: true,
@@ -117,9 +146,9 @@ async function produce(this: Command, topic: string, named: string | undefined) 
     const sender = new LineSender(producer, topic, cluster.clock)
     const stopReporting = reportProgress(sender, topic)
     try {
-      if (single !== undefined) await sender.send(await placed(cluster, topic, single))
+      if (single !== undefined) await sender.send(await placed(topic, single, place))
       else {
-        const sending = sendInput({ cluster, topic, sender, parser, encode }, readLines())
+        const sending = sendInput({ cluster, topic, sender, parser, encode, place }, readLines())
         // A failure must not wait for the next line of an idle pipe.
         await Promise.race([sending, sender.failed]).finally(() => process.stdin.destroy())
       }
@@ -135,12 +164,12 @@ async function produce(this: Command, topic: string, named: string | undefined) 
   })
 }
 
-/** Sends a tombstone where its key is, which need not be where our partitioner puts it. */
-async function placed(cluster: Cluster, topic: string, record: ProducerRecord) {
-  const { key, value, partition } = record
-  if (key == null || value !== null || partition !== undefined) return [record]
-  const { partitionsWithKey } = await import('../../records/key-partitions.ts')
-  const partitions = await partitionsWithKey(cluster, topic, key)
+const goesByKey = ({ key, partition }: ProducerRecord) => key != null && partition === undefined
+
+/** Returns the record, or a copy of a tombstone for each partition that has its key. */
+async function placed(topic: string, record: ProducerRecord, place: Sending['place']) {
+  if (!goesByKey(record)) return [record]
+  const partitions = await place(record.value === null ? record.key! : undefined)
   // In another partition than its producers', a tombstone would stop the tables of the topic.
   if (partitions?.length === 0)
     printStatus(
@@ -251,6 +280,8 @@ interface Sending {
   readonly encode:
     | ((record: ProducerRecord) => ProducerRecord | Promise<ProducerRecord>)
     | undefined
+  /** Chooses the partitioner. Returns the partitions that have a key which is to be deleted. */
+  place(deletedKey?: Uint8Array): Promise<readonly number[] | undefined>
 }
 
 /**
@@ -261,6 +292,7 @@ async function sendInput(sending: Sending, input: AsyncIterable<Lines>): Promise
   const { sender, parser, encode } = sending
   let number = 1
   let partitionCount = 0
+  let isPlaced = false
   try {
     for await (const { lines, isText } of input) {
       for (let at = 0; at < lines.length; at++, number++) {
@@ -269,8 +301,13 @@ async function sendInput(sending: Sending, input: AsyncIterable<Lines>): Promise
         if (record.partition !== undefined && record.partition >= partitionCount) {
           partitionCount = await expectPartition(sending, record.partition)
         }
-        const encoded = encode?.(record) ?? record
-        sender.add(number, encoded instanceof Promise ? await encoded : encoded)
+        const encoding = encode?.(record) ?? record
+        const encoded = encoding instanceof Promise ? await encoding : encoding
+        if (!isPlaced && goesByKey(encoded)) {
+          await sending.place()
+          isPlaced = true
+        }
+        sender.add(number, encoded)
       }
       await sender.ready()
     }

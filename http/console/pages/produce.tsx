@@ -2,7 +2,7 @@
 import { type Signal, signal, useSignal } from '@preact/signals'
 import { useEffect } from 'preact/hooks'
 import { jsonTokens } from '../../api/display.ts'
-import type { NewPayload, Payload, TopicRecord } from '../../api/records.ts'
+import type { NewPayload, NewRecord, Payload, TopicRecord } from '../../api/records.ts'
 import type { ResponseOf } from '../../api/routes.ts'
 import type { Template } from '../../api/subjects.ts'
 import { useResource } from '../api/hooks.ts'
@@ -25,6 +25,15 @@ const ENCODINGS: Options<Encoding> = [
   ['hex', 'Hex'],
 ]
 
+type Partitioner = NonNullable<NewRecord['partitioner']> | ''
+
+const PARTITIONERS: Options<Partitioner> = [
+  ['', "As the topic's keys"],
+  ['java', 'Java and KafkaJS'],
+  ['librdkafka', 'librdkafka'],
+  ['kafkajs-legacy', 'KafkaJS 1'],
+]
+
 /** Counts the records produced in this tab, so that the list of records can reload. */
 export const produced = signal(0)
 
@@ -33,7 +42,7 @@ const reload = () => produced.value++
 const linkIn =
   (topic: string) =>
   ({ partition, offset }: ResponseOf<'produce'>) =>
-    recordHref(topic, partition, offset!)
+    offset === null ? undefined : recordHref(topic, partition!, offset)
 
 function payloadOf({ value: encoding }: Signal<Encoding>, data: string): NewPayload | null {
   return encoding === 'null' ? null : { encoding, data }
@@ -53,6 +62,10 @@ const textOf = ({ json, part }: Template): string =>
     .map(({ text }) => text)
     .join('')
 
+function PartitionerChoice({ value }: { value: Signal<Partitioner> }) {
+  return <Choice label="Key placement" value={value} options={PARTITIONERS} />
+}
+
 export function ProduceDialog({ topic }: { topic: string }) {
   const templates = useResource('templates', { topic }, 0).data?.items ?? []
   const first = templates.find(({ part }) => part === 'value')
@@ -70,8 +83,11 @@ export function ProduceDialog({ topic }: { topic: string }) {
   }, [first !== undefined])
   const headers = useSignal('')
   const partition = useSignal('')
+  const partitioner = useSignal<Partitioner>('')
+  const goesByKey = key.value !== '' && partition.value === ''
   const record = {
     partition: parseInteger(partition.value),
+    partitioner: (goesByKey && partitioner.value) || undefined,
     key: key.value === '' ? null : payloadOf(keyEncoding, key.value),
     value: payloadOf(valueEncoding, value.value),
     headers: pairsOf(headers.value).map(({ name, value }) => {
@@ -109,6 +125,7 @@ export function ProduceDialog({ topic }: { topic: string }) {
           options={[...ENCODINGS, ['null', 'Null (tombstone)']]}
         />
         <Field label="Partition" value={partition} placeholder="Automatic" />
+        {goesByKey && <PartitionerChoice value={partitioner} />}
       </div>
       <Field label="Headers" type="lines" value={headers} hint="One name=value per line." />
     </ChangeDialog>
@@ -119,8 +136,11 @@ export function ResendDialog({ topic, record }: { topic: string; record: TopicRe
   const target = useSignal(topic)
   const original = (payload: Payload | null): NewPayload | null =>
     payload && { encoding: 'base64', data: payload.bytes! }
+  const partitioner = useSignal<Partitioner>('')
+  const goesByKey = target.value !== topic && record.key !== null
   const copy = {
     partition: target.value === topic ? record.partition : undefined,
+    partitioner: (goesByKey && partitioner.value) || undefined,
     key: original(record.key),
     value: original(record.value),
     headers: record.headers.map(({ name, value }) => ({ name, value: original(value) })),
@@ -139,6 +159,7 @@ export function ResendDialog({ topic, record }: { topic: string; record: TopicRe
         value={target}
         hint="The key, value and headers are sent with their original bytes."
       />
+      {goesByKey && <PartitionerChoice value={partitioner} />}
     </ChangeDialog>
   )
 }

@@ -36,7 +36,7 @@ interface ChangeDialogProps<N extends ChangeRoute> {
   /** Returns why the previewed change cannot be applied, or why the applied one is incomplete. */
   readonly problemOf?: (result: ResponseOf<N>) => string | null | undefined
   /** Returns a link to the result of the applied change. */
-  readonly hrefOf?: (result: ResponseOf<N>) => string
+  readonly hrefOf?: (result: ResponseOf<N>) => string | undefined
   /** Not called if the user has closed the dialog meanwhile. */
   readonly onDone?: (result: ResponseOf<N>) => void
   readonly children?: ComponentChildren

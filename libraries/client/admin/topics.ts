@@ -1,5 +1,6 @@
 /** Creates, describes, grows and deletes topics. All functions throw KafkaError or ClientError. */
 
+import { UserError } from '../../../base/errors.ts'
 import { commandOf } from '../../../base/shell-command.ts'
 import {
   INVALID_PARTITIONS,
@@ -18,6 +19,7 @@ import { createPartitions } from '../../../base/wire/messages/37-create-partitio
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import { check, hasCode } from '../errors.ts'
 import { readConfigs } from './configs.ts'
+import { keyPlacementOf } from './key-placement.ts'
 import { lookUpRanges } from './offset-lookup.ts'
 import { type AdminRequests, ask, askOnce, found, ifMissing, succeeded } from './requests.ts'
 import { checkNoAppIsPinned, conflict, unlessDenied } from './stream-apps.ts'
@@ -218,12 +220,17 @@ async function checkCanGrow(
   const { length } = (await describeTopic(requests, topic)).partitions[0]!.replicas
   const shape = ['--partitions', count, '--replicas', length, '--config', ...settings]
   const copy = `${topic}-v2`
+  // Without this option, `produce` asks which partitioner the producers use.
+  const placing = await keyPlacementOf(requests, topic, { advice: '' }).then(
+    ({ partitioner, warning }) => (warning === undefined ? ['--partitioner', partitioner] : []),
+    (error: unknown) => (error instanceof UserError ? [] : Promise.reject(error)),
+  )
   throw conflict(
     `In the compacted topic ${topic}, a key that moves to another partition would keep its old ` +
       'row, even after a tombstone. Stop its producers, and copy the rows to a new topic with: ' +
       `${commandOf('npx odradek topic create', [copy], shape)} && ` +
       `${commandOf('npx odradek consume', [topic], COPY_FLAGS)} | ` +
-      commandOf('npx odradek produce', [copy], ['--repartition']),
+      commandOf('npx odradek produce', [copy], ['--repartition', ...placing]),
   )
 }
 
