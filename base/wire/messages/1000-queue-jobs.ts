@@ -82,7 +82,7 @@ const request = struct({
   /** With `countedGroup`, asks for `keys`: this one, or this many with the most unfinished jobs. */
   countedKey: nullableBytes({ tag: 0, default: null }),
   longestKeys: int32({ tag: 1, default: 0 }),
-  /** Makes the request fail with POLICY_VIOLATION unless the topic is a queue of only this group. */
+  /** The request fails with POLICY_VIOLATION unless the topic is a queue of only this group. */
   replayGroup: nullableString({ tag: 2, default: null }),
 })
 
