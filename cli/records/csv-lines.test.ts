@@ -21,9 +21,27 @@ async function read(file: string | Buffer, options: Partial<CsvOptions> = {}, si
 }
 
 describe('cli/records/csv-lines', () => {
+  it('takes no row of data for the header', async () => {
+    const cells = ['7', '-1.5e3', '$12', '50%', '2026-01-02T03:04:05Z', '1/2/26', '5-Jan-2026']
+    for (const file of ['ann,paid\n', ...cells.map((cell) => `ann,${cell}\nbob,${cell}\n`)]) {
+      const { rows, problem } = await read(file)
+      assert.deepEqual(rows, [])
+      assert.match(problem, /^line 1: .*--columns.*--header-row/)
+      const lines = file.trim().split('\n')
+      const all = lines.map((line) => `{"a":"${line.replace(',', '","b":"')}"}`)
+      assert.deepEqual(await read(file, { columns: 'a,b' }), { rows: all, problem: '' })
+      assert.deepEqual((await read(file, { columns: 'a,b', headerRow: true })).rows, all.slice(1))
+      for (const options of [{ headerRow: true }, { keyField: 'ann' }]) {
+        const declared = await read(file, options)
+        assert.deepEqual([declared.rows.length, declared.problem], [all.length - 1, ''])
+      }
+    }
+    assert.equal((await read('id,2nd try,Q1 2026,may,ipv4\n1,2,3,4,5')).problem, '')
+  })
+
   it('reads the same rows whatever the delimiter, quoting, line ends and encoding', () => {
     const form = fc.record({
-      notes: fc.array(fc.string({ unit: fc.constantFrom(...'0a ,;\t|"\nž😀') })),
+      notes: fc.array(fc.string({ unit: fc.constantFrom(...'0a ,;\t|"\nž😀') }), { minLength: 1 }),
       delimiter: fc.constantFrom(',', ';', '\t', '|'),
       end: fc.constantFrom('\n', '\r\n', '\r'),
       encoding: fc.constantFrom(undefined, 'utf8', 'utf16le'),
@@ -140,7 +158,7 @@ describe('cli/records/csv-lines', () => {
 
   it('names the first line that does not fit a title or a comment', () => {
     const form = fc.record({
-      above: fc.constantFrom('Sales', 'Sales,,', '# export', '# by ann, 2026', '// a,b,c,d'),
+      above: fc.constantFrom('Sales', 'Sales,,', '# export', '# by ann, today', '// a,b,c,d'),
       blankCount: fc.nat(2),
       size: fc.integer({ min: 1, max: 50 }),
     })
@@ -156,7 +174,7 @@ describe('cli/records/csv-lines', () => {
 
   it('yields no row of a title or comments of several lines, whatever the error is', () => {
     const form = fc.record({
-      above: fc.constantFrom('Sales N', 'Sales N,,', '# line N', '# by N, 2026'),
+      above: fc.constantFrom('Sales N', 'Sales N,,', '# line N', '# by N, today'),
       count: fc.integer({ min: 2, max: 40 }),
       blankCount: fc.nat(2),
       rest: fc.constantFrom('a,b,c\n1,2,3\n', 'a,b,c', '"a";"b"\n1;2\n', 'a,\xf6,c\n1,2,3\n'),
@@ -187,8 +205,8 @@ describe('cli/records/csv-lines', () => {
 
   it('reports the columns, because a comment that fits the table is a valid header', async () => {
     const messages: string[] = []
-    await read('# by Ann, 2026\nid,name\n1,a\n', { notify: (one) => messages.push(one) })
-    assert.match(messages.join(), /"# by Ann", "2026"/)
+    await read('# by Ann, today\nid,name\n1,a\n', { notify: (one) => messages.push(one) })
+    assert.match(messages.join(), /"# by Ann", "today"/)
   })
 
   it('names the line of an invalid byte, wherever the chunks end', async () => {

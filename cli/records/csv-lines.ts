@@ -9,6 +9,12 @@ import { jsonOfText } from './record-fields.ts'
 export interface CsvOptions extends LineOptions {
   readonly delimiter?: string | undefined
   readonly nullMarker?: string | undefined
+  /** The names of the columns, separated by commas. The file then needs no header. */
+  readonly columns?: string | undefined
+  /** Declares that the first row is a header. */
+  readonly headerRow?: boolean | undefined
+  readonly keyField?: string | undefined
+  readonly timestampField?: string | undefined
   /** The type of a row. Without it, all cells are strings. */
   readonly type?: ValueType | undefined
 }
@@ -24,6 +30,14 @@ const HAS_LINE_END = /[\r\n]/
 /** The name of the column in which pandas and R number the rows. They leave it unnamed. */
 const ROW_NUMBERS = 'column1'
 const ABOVE_HEADER = 'remove any title or comments above the header'
+const DECLARE =
+  'if it is, name the columns with --columns a,b,c; if it is the header, pass --header-row; ' +
+  `otherwise ${ABOVE_HEADER}`
+/** A number, an amount, a time or a date in digits, and a date with the name of its month. */
+const DATA = [
+  /^[-+(]?\p{Sc}?\.?\d[\d\s.,:/'+TZ-]*(?:e[-+]?\d+)?[%)\p{Sc}]?$/iu,
+  /^(?:\d+[\s./-]+)?(?:jan|feb|ma[ry]|apr|ju[nl]|aug|sep|oct|nov|dec)\w*[\s,./-]+\d[\d\s,:/-]*$/i,
+]
 /** A title or a comment that is taken for the header shows within this many lines. */
 const TRIAL_LINES = 100
 const IDLE_MS = 1000
@@ -57,6 +71,7 @@ export async function* csvLinesOf(
       if (value.problem !== undefined) throw new UserError(value.problem)
       if (!converter.isOnTrial) yield converter.take()
     }
+    converter.end()
     yield converter.take()
   } catch (thrown) {
     const error = converter.isOnTrial ? converter.withdraw(thrown) : thrown
@@ -68,7 +83,7 @@ export async function* csvLinesOf(
   }
 }
 
-/** Collects the lines of JSON. The first row that is not empty is the header. */
+/** Collects the lines of JSON. Without `columns`, the first row that is not empty is the header. */
 class RowConverter {
   readonly #options: CsvOptions
   #names: readonly string[] | undefined
@@ -76,29 +91,49 @@ class RowConverter {
   readonly #lines: Buffer[] = []
   #heldBytes = 0
   #hasSent = false
+  /** Whether an option says what the first row is. */
+  #isDeclared: boolean
 
   constructor(options: CsvOptions) {
     this.#options = options
+    this.#isDeclared = options.headerRow === true || options.columns !== undefined
+    if (options.columns !== undefined && !options.headerRow) this.#names = this.#namesOf([])
   }
 
   add(cells: readonly string[]): void {
     const names = this.#names
-    const isEmpty = cells.every(isBlank) || (!names && HINT.test(cells.join(',')))
+    const isEmpty = cells.every(isBlank) || (!this.#jsonOf && HINT.test(cells.join(',')))
     let line: Buffer = BLANK
     if (!isEmpty && names !== undefined) {
       this.#jsonOf ??= jsonWriter(names, cells, this.#options)
       line = this.#jsonOf(cells)
-    } else if (!isEmpty) {
-      this.#names = namesOf(cells)
-      this.#options.notify(
-        `the columns are ${this.#names.map((one) => JSON.stringify(one)).join(', ')}`,
-      )
-    }
+    } else if (!isEmpty) this.#names = this.#namesOf(cells)
     this.#lines.push(line)
     this.#heldBytes += line.length
     for (const cell of cells) {
       if (HAS_LINE_END.test(cell)) for (const _ of cell.match(LINE_END)!) this.#lines.push(BLANK)
     }
+  }
+
+  #namesOf(header: readonly string[]): string[] {
+    const { columns, keyField, timestampField, notify } = this.#options
+    const cells = header.map((cell) => cell.trim())
+    this.#isDeclared ||= cells.some((cell) => cell === keyField || cell === timestampField)
+    const data = cells.find((cell) => DATA.some((form) => form.test(cell)))
+    if (data !== undefined && !this.#isDeclared)
+      throw new UserError(
+        `the first row has ${JSON.stringify(data)}, so it may be data; ${DECLARE}`,
+      )
+    const names = namesOf(columns?.split(',') ?? header)
+    notify(`the columns are ${names.map((one) => JSON.stringify(one)).join(', ')}`)
+    return names
+  }
+
+  /** Throws UserError if the only row has been taken for a header. */
+  end(): void {
+    if (this.#names === undefined || this.#jsonOf !== undefined || this.#isDeclared) return
+    this.#lines.length = 0
+    throw new UserError(`the file has only one row, so it may be data; ${DECLARE}`)
   }
 
   /** Whether the rows are held back, because the header may still prove to be a title. */
@@ -198,7 +233,10 @@ function namesOf(cells: readonly string[]): string[] {
   while (names.at(-1) === '') names.pop()
   const seen = new Set<string>()
   for (const name of names.filter(Boolean)) {
-    if (seen.has(name)) throw new UserError(`the header has two columns ${JSON.stringify(name)}`)
+    if (seen.has(name)) {
+      const problem = `the header has two columns ${JSON.stringify(name)}`
+      throw new UserError(`${problem}; if the file has no header, pass --columns a,b,c`)
+    }
     seen.add(name)
   }
   return names

@@ -13,6 +13,8 @@ export interface RecordOptions extends FieldOptions {
   readonly header?: readonly string[]
   readonly input?: 'text' | 'json' | 'csv'
   readonly delimiter?: string
+  readonly columns?: string
+  readonly headerRow?: boolean
   readonly charset?: string
   readonly base64?: boolean
   readonly nullMarker?: string
@@ -56,6 +58,8 @@ export class LineParser {
     if (options.delimiter !== undefined && (input !== 'csv' || options.delimiter === '')) {
       throw new UserError('--delimiter needs a character, and --input csv', EXIT.usage)
     }
+    if (input !== 'csv' && (options.columns !== undefined || options.headerRow))
+      throw new UserError('--columns and --header-row need --input csv', EXIT.usage)
     if (isForText || input !== undefined) this.#isJson = input === 'json'
   }
 

@@ -1,5 +1,7 @@
 /** One interface for the three formats. Nothing here performs I/O. */
 
+import { hasDigits, withDigits } from '../client/topics/decimals.ts'
+import { printExactJson, VALUE } from '../client/topics/exact-json.ts'
 import { avroProblems } from './avro/compatibility.ts'
 import { type AvroDecoder, avroDecoderOf } from './avro/decode.ts'
 import { avroEncoderOf } from './avro/encode.ts'
@@ -284,7 +286,7 @@ class Json implements ParsedSchema {
     const isPlain = isPlainJson(value)
     if (!isPlain && style !== 'json') expectJson(value)
     this.#schema.check(isPlain ? value : parseNative(text))
-    output.text(text)
+    output.text(hasDigits(value) && style === 'native' ? printExactJson(value, VALUE) : text)
   }
 
   /** A value for display is not validated, because it should be visible even if it is wrong. */
@@ -298,7 +300,7 @@ class Json implements ParsedSchema {
     const plain: unknown = JSON.parse(text)
     const document = parseNative(text, plain)
     this.#schema.check(document)
-    return document === plain ? document : withNumbers(document, this.#schema)
+    return withDigits(document === plain ? document : withNumbers(document, this.#schema), text)
   }
 }
 

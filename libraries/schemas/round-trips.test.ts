@@ -139,6 +139,23 @@ describe('schemas/round-trips', () => {
     }
   })
 
+  it('ignores an $id beside a $ref in drafts 4 to 7', () => {
+    const schemaOf = (draft: string) => ({
+      $schema: `http://json-schema.org/${draft}/schema#`,
+      $id: 'http://example.com/outer/',
+      definitions: {
+        inner: { $id: 'http://example.com/inner/part.json', type: 'string' },
+        outer: { $id: 'part.json', type: 'number' },
+      },
+      allOf: [{ $id: 'http://example.com/inner/', $ref: 'part.json' }],
+    })
+    for (const draft of ['draft-04', 'draft-06', 'draft-07', 'draft/2019-09']) {
+      const [valid, invalid] = draft.includes('/') ? ['a', 1] : [1, 'a']
+      assert.equal(readBack('JSON', valid, schemaOf(draft)), valid)
+      assert.throws(() => readBack('JSON', invalid, schemaOf(draft)), { name: 'InvalidValueError' })
+    }
+  })
+
   it('blames the JSON Schema, not the record, if validation cannot finish', () => {
     const self = { $ref: '#' }
     const unusable = [

@@ -118,6 +118,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['libraries/streams/flow/source-options.ts', 'Date', 'the type of an option'],
   ['base/crc32c.ts', 'node:zlib', 'synchronous and pure'],
   ['libraries/client/group/metadata-json.ts', 'node:zlib', 'synchronous and pure'],
+  ['libraries/schemas/json/matcher.ts', 'node:vm', 'interrupts a pattern that backtracks'],
   ['libraries/streams/stores/pending.ts', 'node:v8', 'serializes values that have no codec'],
   ['libraries/streams/run/process.ts', '*', 'the host name and the cache directory'],
   ['libraries/client/options/signals.ts', '*', 'handles process signals'],
@@ -174,7 +175,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'lossless-json': ['http/decoder/', 'libraries/schemas/json-text.ts'],
   '@seriousme/openapi-schema-validator': ['http/server/openapi.test.ts'],
   croner: ['kafka/coordinator/share/queue/cron.ts'],
-  re2js: ['base/pattern.ts'],
+  re2js: ['base/pattern.ts', 'libraries/schemas/json/matcher.ts'],
   '@grpc/grpc-js': [
     'proto/rpc.ts',
     'proto/authentication.ts',

@@ -82,6 +82,8 @@ export function addProduceCommand(program: Command): void {
         'Format of the lines (default: json for the output of `consume -o json`, otherwise text)',
       ).choices(['text', 'json', 'csv']),
     )
+    .option('--columns <names>', 'Names of the columns of CSV without a header, such as id,name')
+    .option('--header-row', 'Take the first row of CSV as its header, even if it looks like data')
     .option('--delimiter <character>', 'Delimiter of CSV columns (default: the one in the header)')
     .addOption(
       new Option('--repartition', 'Ignore the partitions in JSON input').conflicts('partition'),

@@ -142,7 +142,11 @@ async function expectWritable(cluster: Cluster, topic: string): Promise<void> {
 function handlerOf(plan: ConsumePlan, subscription: Subscription): DispatcherOptions['handle'] {
   const { handler, group, instanceId = null } = plan
   if (plan.batchRecords === undefined)
-    return (items, _, context) => handler(items[0]!.record, context)
+    return (items, _, context) => {
+      const { record } = items[0]!
+      context.input = record?.value
+      return handler(record, context)
+    }
   return (items, claim, context) => {
     const records = items.map(({ record }) => record)
     const batch = { topic: claim.topic, partition: claim.partition, records }

@@ -10,6 +10,7 @@ import {
   storedCodecOf,
   string,
 } from './codec.ts'
+import { withoutDigits } from './decimals.ts'
 import { topic } from './topic.ts'
 
 describe('libraries/client/topics/codec', () => {
@@ -47,7 +48,7 @@ describe('libraries/client/topics/codec', () => {
     fc.letrec((tie) => ({
       tree: fc.oneof(
         { maxDepth: 3 },
-        fc.oneof(text, long, long.map(Number), fc.maxSafeInteger(), fc.constant(null), ...leaves),
+        fc.oneof(text, long, fc.maxSafeInteger(), fc.constant(null), ...leaves),
         fc.array(tie('tree'), { maxLength: 4 }),
         fc.dictionary(text, tie('tree'), { maxKeys: 4, noNullPrototype: true }),
       ),
@@ -66,14 +67,47 @@ describe('libraries/client/topics/codec', () => {
   }
 
   it('returns the numbers and the large bigints that a program has written', async () => {
-    await checkRoundTrips(CODECS, treeOf(double.filter(Number.isFinite)))
+    await checkRoundTrips(CODECS, treeOf(double.filter((one) => Math.abs(one) < 2 ** 53)))
+  })
+
+  it('writes a large number as digits, and returns it to a schema that expects a number', () => {
+    const value = { at: 1767225600123 * 1e6, id: 1234567890123456800n }
+    const codec = json(v.object({ at: v.number(), id: v.bigint() }))
+    const text = '{"at":1767225600123000000,"id":1234567890123456800}'
+    for (const one of [json(), codec]) assert.equal(`${one.encode(value)}`, text)
+    assert.deepEqual(codec.decode(Buffer.from(text)), value)
+    assert.throws(() => codec.decode(Buffer.from('{"at":9007199254740993,"id":9007199254740993}')))
+  })
+
+  it('finds a long decimal at any position', () => {
+    for (const decimal of ['9.007199254740993', '-900719925474099.3', '0.100000000000000005E+3'])
+      for (let length = 0; length < 40; length++) {
+        const text = `["${'7'.repeat(length % 20)}",${'1,'.repeat(length >> 1)}${decimal}]`
+        assert.equal(`${json().encode(json().decode(Buffer.from(text)))}`, text)
+      }
+  })
+
+  it('restores the digits of a decimal only where the program has not changed it', () => {
+    const [one, third] = ['1.00000000000000000001', '33.3333333333333333']
+    const text = `{"count":1,"rate":${one},"shares":[${third},${third}3],"tax":${third}}`
+    const value = json<Record<string, unknown>>().decode(Buffer.from(text))
+    assert.deepEqual(value, JSON.parse(text))
+    assert.equal(`${json().encode({ wrapped: value })}`, `{"wrapped":${text}}`)
+    assert.equal(
+      `${topic('t', { key: json(), value: json() }).key!.encode(value)}`,
+      JSON.stringify(value),
+    )
+    // Stream state has hashes of rounded rows.
+    assert.equal(`${withoutDigits(json(), value)}`, JSON.stringify(value))
+    Object.assign(value, { tax: (value['tax'] as number) * 3, added: 1 })
+    assert.equal(`${json().encode(value)}`, text.replace(/"tax".*/, '"tax":100,"added":1}'))
   })
 
   it('returns every number and bigint from a store', async () => {
     const kept = CODECS.map((value) => keptValueOf({ name: 't', value }))
     await checkRoundTrips(
       [...kept, ...CODECS.map(storedCodecOf)],
-      treeOf(double, fc.bigInt(-9n, 9n)),
+      treeOf(double, long.map(Number), fc.bigInt(-9n, 9n)),
     )
   })
 

@@ -5,6 +5,7 @@
  *
  * Every form is valid JSON for any other reader. The forms differ only in how they spell numbers.
  */
+import { digitsOf, hasDigits, STRINGS_AND_NUMBERS, withDigits } from './decimals.ts'
 
 export interface JsonForm {
   /** Whether the form keeps Infinity, NaN and the type of a bigint that a number could hold. */
@@ -17,8 +18,8 @@ export interface JsonForm {
 }
 
 /** The values of topics and the jobs of queues. */
-export const VALUE: JsonForm = { isInternal: false, hasExponents: true }
-/** Keys. A number and a bigint with the same digits are one key, in one partition. */
+export const VALUE: JsonForm = { isInternal: false, hasExponents: false }
+/** Keys. Equal numbers are one key in one partition, so a decimal does not keep its digits. */
 export const KEY: JsonForm = { isInternal: false, hasExponents: false }
 /** A topic's values in stores and repartition topics, which can hold the topic's own bytes. */
 export const KEPT: JsonForm = { isInternal: true, hasExponents: true }
@@ -32,7 +33,6 @@ const LITERALS = new Map([
   [Number.NEGATIVE_INFINITY, '-1e999'],
   [Number.NaN, NAN],
 ])
-export const STRINGS_AND_NUMBERS = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 /** The number of digits of 2^53. */
 const LONG_DIGITS = 16
 const LONG_INTEGER = /^-?\d{16,}$/
@@ -44,7 +44,11 @@ const PLAIN_DEPTH_MAX = 64
 export function printExactJson(value: unknown, form: JsonForm): string {
   // Fast path for counts and sums: String() gives the same text as JSON.stringify().
   if (Number.isSafeInteger(value)) return String(value)
-  const text = isPlain(value, 0) ? JSON.stringify(value) : printed(value, form, [], [])
+  const keepsDigits = form !== KEY && hasDigits(value)
+  const text =
+    !keepsDigits && isPlain(value, 0)
+      ? JSON.stringify(value)
+      : printed(value, { ...form, keepsDigits }, [], [])
   if (text === undefined) throw new TypeError(`cannot encode ${String(value)} as JSON`)
   return text
 }
@@ -89,7 +93,9 @@ function isOpaque(value: object): boolean {
   return name !== undefined && name !== 'Object' && Object.keys(value).length === 0
 }
 
-function printed(given: unknown, form: JsonForm, path: string[], parents: object[]) {
+type Printing = JsonForm & { readonly keepsDigits: boolean }
+
+function printed(given: unknown, form: Printing, path: string[], parents: object[]) {
   const fail = (what: string, remedy: string): never => {
     const where = path.length === 0 ? '' : ` in ${path.join('.')}`
     throw new TypeError(`cannot encode ${what}${where} as JSON; ${remedy}`)
@@ -103,6 +109,8 @@ function printed(given: unknown, form: JsonForm, path: string[], parents: object
       fail('an invalid Date', 'use null instead')
   }
   if (typeof value === 'bigint') return `${value}${form.isInternal ? BIGINT : ''}`
+  const digits = form.keepsDigits && typeof value === 'number' && digitsOf(value, path, parents)
+  if (digits) return digits
   if (typeof value === 'number' && !isPlainScalar(value)) {
     if (Number.isFinite(value)) return form.hasExponents ? value.toExponential() : String(value)
     return form.isInternal ? LITERALS.get(value) : fail(String(value), 'use null or a string')
@@ -119,9 +127,10 @@ function printed(given: unknown, form: JsonForm, path: string[], parents: object
   for (const name of isArray ? (value as unknown[]).keys() : Object.keys(value)) {
     const one = (value as Record<string, unknown>)[name]
     path.push(String(name))
-    const inner: string | undefined = isPlain(one, PLAIN_DEPTH_MAX - 2)
-      ? JSON.stringify(one)
-      : printed(one, form, path, parents)
+    const inner: string | undefined =
+      (!form.keepsDigits || typeof one === 'string') && isPlain(one, PLAIN_DEPTH_MAX - 2)
+        ? JSON.stringify(one)
+        : printed(one, form, path, parents)
     // Null is the only spelling of a missing element, such as the other side of a left join.
     const isLost = isArray && inner === undefined && one !== undefined
     if (isLost && !form.isInternal) fail(typeof one, 'use null instead')
@@ -135,7 +144,7 @@ function printed(given: unknown, form: JsonForm, path: string[], parents: object
 
 /** An integer beyond 2^53 becomes a bigint. Throws SyntaxError. */
 export function parseExactJson(text: string, form: JsonForm): unknown {
-  const plain: unknown = JSON.parse(text)
+  const plain: unknown = withDigits(JSON.parse(text), text)
   const hasMarks = form.isInternal && (text.includes(BIGINT) || text.includes(NAN))
   if (!hasMarks && !(mayHaveLongInteger(text) && hasUnsafeNumber(plain))) return plain
   // In a second document, the numbers in question are strings, which keep their spelling.

@@ -1,5 +1,6 @@
 /** Validation through the Standard Schema interface (standardschema.dev), version 1. */
 import { UserError } from '../../../base/errors.ts'
+import { inheritDigits } from './decimals.ts'
 
 /** The part of a schema that the library uses. T is the schema's output type. */
 export interface StandardSchema<T> {
@@ -30,13 +31,18 @@ export function validatorOf<T>(schema: unknown): (value: unknown) => T {
   if (standard?.version !== 1 || typeof standard.validate !== 'function') {
     throw new UserError('json() takes a Standard Schema, such as one of zod, valibot or ArkType')
   }
-  return (value) => {
+  const validate = (value: unknown): Result<T> => {
     const result = standard.validate(value)
-    if (result instanceof Promise) {
-      result.catch(() => {})
-      throw new TypeError('the schema is asynchronous, but json() needs a synchronous one')
-    }
-    if (result.issues === undefined) return result.value
+    if (!(result instanceof Promise)) return result
+    result.catch(() => {})
+    throw new TypeError('the schema is asynchronous, but json() needs a synchronous one')
+  }
+  return (value) => {
+    let result = validate(value)
+    const root = { value }
+    if (result.issues?.filter((issue) => toNumber(root, issue)).length)
+      result = validate(root.value)
+    if (result.issues === undefined) return inheritDigits(result.value, value)
     const shown = result.issues.slice(0, ISSUES_SHOWN).map(describe)
     const hidden = result.issues.length - shown.length
     if (hidden > 0) shown.push(`and ${hidden} more`)
@@ -44,8 +50,26 @@ export function validatorOf<T>(schema: unknown): (value: unknown) => T {
   }
 }
 
-function describe({ message, path = [] }: Issue): string {
-  const keys = Array.from(path, (step) => String(typeof step === 'object' ? step.key : step))
+const keysOf = ({ path = [] }: Issue): string[] =>
+  Array.from(path, (step) => String(typeof step === 'object' ? step.key : step))
+
+/**
+ * A large number is written as digits, and therefore read as a bigint. This turns a rejected one
+ * back into a number if that has the same digits, and returns whether it has.
+ */
+function toNumber(root: { value: unknown }, issue: Issue): boolean {
+  const keys = ['value', ...keysOf(issue)]
+  const name = keys.pop()!
+  type Holder = Record<string, unknown> | undefined
+  const holder = keys.reduce<Holder>((outer, key) => outer?.[key] as Holder, root)
+  const found = holder?.[name]
+  if (typeof found !== 'bigint' || String(Number(found)) !== String(found)) return false
+  holder![name] = Number(found)
+  return true
+}
+
+function describe(issue: Issue): string {
+  const [{ message }, keys] = [issue, keysOf(issue)]
   const text = keys.length === 0 ? message : `${keys.join('.')}: ${message}`
   return text.slice(0, ISSUE_LENGTH_MAX)
 }

@@ -2,12 +2,14 @@
  * Decides whether one JSON Schema accepts every document that another accepts. Where that cannot be
  * shown keyword by keyword, as for two different patterns, the schemas count as incompatible.
  */
+
 import { type JsonObject, numberOf, printJson } from '../json-text.ts'
 import { PairMemo } from '../pair-memo.ts'
 import { own } from '../properties.ts'
 import type { Incompatibility, Roles } from '../schema.ts'
 import { exactOf, type Numeric } from './comparisons.ts'
 import type { JsonSchema } from './load.ts'
+import { matcherOf } from './matcher.ts'
 import { overlapOf } from './overlaps.ts'
 import { ANYTHING, allOf, merged, NOTHING, type Term, Terms } from './terms.ts'
 
@@ -312,7 +314,7 @@ function propertyOf(terms: Terms, json: JsonObject, name: string): Term {
 /** A pattern in another dialect matches nothing. */
 function matches(pattern: string, name: string): boolean {
   try {
-    return new RegExp(pattern, 'u').test(name)
+    return matcherOf(pattern)(name)
   } catch {
     return false
   }

@@ -1,4 +1,5 @@
 /** Parses a JSON Schema of draft 4 to 2020-12, and validates documents. It fetches nothing. */
+
 import { messageOf } from '../../../base/errors.ts'
 import {
   isObject,
@@ -11,6 +12,7 @@ import {
 import { own } from '../properties.ts'
 import { type Import, InvalidSchemaError, InvalidValueError, shown } from '../schema.ts'
 import { withStaticReferences } from './dynamic-scopes.ts'
+import { matcherOf } from './matcher.ts'
 import { portable } from './patterns.ts'
 import { APPLICATORS, type JsonNode, MAPS, References } from './references.ts'
 import { type Located, type Step, Validator } from './validate.ts'
@@ -130,7 +132,7 @@ export class JsonSchema {
     try {
       return this.#validator.compile(node)(document) === undefined
     } catch (error) {
-      if (error instanceof SyntaxError) return undefined
+      if (error instanceof SyntaxError || error instanceof InvalidValueError) return undefined
       throw error
     }
   }
@@ -145,7 +147,7 @@ function subschemasAt(node: JsonObject, step: Step): unknown {
   }
   const { properties = {}, patternProperties = {}, additionalProperties } = node
   const matching = Object.entries(patternProperties as JsonObject).flatMap(([pattern, one]) =>
-    new RegExp(pattern, 'u').test(step) ? [one] : [],
+    matcherOf(pattern)(step) ? [one] : [],
   )
   const nodes = [own(properties as JsonObject, step) ?? [], matching].flat()
   return nodes.length > 0 ? nodes : additionalProperties

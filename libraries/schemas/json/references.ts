@@ -139,7 +139,9 @@ export class References {
   /** `path` is undefined below an unknown keyword, such as OpenAPI's `components`. */
   #add(node: unknown, parent: Resource, path: string | undefined): void {
     if (!isObject(node) || this.nodes.has(node)) return
-    const id = node['$id'] ?? node['id']
+    // Before draft 2019-09, a `$ref` replaces its `$id` too, but a document keeps its own address.
+    const isReplaced = parent.isLegacy && typeof node['$ref'] === 'string' && node !== parent.root
+    const id = isReplaced ? undefined : (node['$id'] ?? node['id'])
     const [base, fragment] = split(typeof id === 'string' ? id : '', parent.base)
     const isResource = typeof id === 'string' && fragment === '' && /^[^#]/.test(id)
     const resource = isResource ? resourceOf(base, node, parent.isLegacy, parent) : parent

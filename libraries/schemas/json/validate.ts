@@ -8,6 +8,7 @@
  * Results are remembered wherever a value can reach a subschema twice, so the work is proportional
  * to the size of the document times that of the schema.
  */
+
 import { isObject, type JsonObject, printNative } from '../json-text.ts'
 import {
   areEqual,
@@ -20,6 +21,7 @@ import {
   pointerTo,
 } from './comparisons.ts'
 import { junctionsOf } from './junctions.ts'
+import { matcherOf } from './matcher.ts'
 import type { JsonNode, References } from './references.ts'
 
 /** The name of a property, or the index of an item. */
@@ -401,7 +403,7 @@ export class Validator {
     const { patternProperties = {}, additionalProperties, unevaluatedProperties } = keywords
     const patterns = Object.keys(patternProperties).map((source) => ({
       source,
-      pattern: new RegExp(source, 'u'),
+      matches: matcherOf(source),
     }))
     const each = (
       node: JsonNode,
@@ -420,13 +422,13 @@ export class Validator {
       }
     }
     const matching = inTurn(
-      patterns.map(({ source, pattern }) =>
-        each(patternProperties[source]!, (name) => pattern.test(name)),
+      patterns.map(({ source, matches }) =>
+        each(patternProperties[source]!, (name) => matches(name)),
       ),
     )
     const isAdditional = (name: string) =>
       declared.byName.get(name)?.rule === undefined &&
-      !patterns.some(({ pattern }) => pattern.test(name))
+      !patterns.some(({ matches }) => matches(name))
     const rest =
       keyword(additionalProperties, (node) =>
         each(node, declared.isEmpty && matching === undefined ? undefined : isAdditional),
@@ -640,8 +642,8 @@ function stringCheck(keywords: Keywords): Check<string> | undefined {
         : undefined
     }),
     keyword(keywords.pattern, (source) => {
-      const pattern = new RegExp(source, 'u')
-      return (value) => (pattern.test(value) ? undefined : `the string does not match /${source}/`)
+      const matches = matcherOf(source)
+      return (value) => (matches(value) ? undefined : `the string does not match /${source}/`)
     }),
   ])
 }

@@ -4,6 +4,7 @@
 
 import { type Duration, durationMs } from '../../client/options/duration.ts'
 import type { Codec } from '../../client/topics/codec.ts'
+import { inheritDigits } from '../../client/topics/decimals.ts'
 import type { Edge, Node, TaskContext } from '../graph/graph.ts'
 import { synchronous } from '../record-error.ts'
 import type { Probe } from '../stores/row-sample.ts'
@@ -49,7 +50,7 @@ export function derivedTables(wiring: Wiring, table: Node) {
     const store = { ...storeOf(probe.name, codec), detail: `of ${kind}` }
     const check = checkOf(wiring, store)
     const compute: Compute = (after, key) =>
-      after === undefined ? after : check(change(after, key), key)
+      after === undefined ? after : check(inheritDigits(change(after, key), after), key)
     const probes = [probe]
     return wiring.table(add(derived(kind, [changesOf(table)], store, compute), { probes }))
   }
@@ -66,7 +67,8 @@ export function derivedTables(wiring: Wiring, table: Node) {
           leftJoin: hasLeft,
           outerJoin: hasLeft || hasRight,
         }
-        return hasRow[kind] ? check(combine(left, right, key), key) : undefined
+        if (!hasRow[kind]) return undefined
+        return check(inheritDigits(combine(left, right, key), left, right), key)
       }
       const tables = [...new Set([table, other])]
       const node = derived(`table ${kind}`, tables.map(changesOf), store, compute)

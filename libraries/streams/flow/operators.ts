@@ -2,6 +2,7 @@
 
 import { UserError } from '../../../base/errors.ts'
 import { type Codec, encodeText, keptValueOf } from '../../client/topics/codec.ts'
+import { inheritDigits } from '../../client/topics/decimals.ts'
 import type { Topic } from '../../client/topics/topic.ts'
 import type { Edge, Forward, Node, RecordInfo, Source, TaskContext } from '../graph/graph.ts'
 import { synchronous } from '../record-error.ts'
@@ -76,14 +77,15 @@ export function filter(input: Edge, keep: RecordFunction<boolean>): Node {
 
 export function map(input: Edge, change: RecordFunction<unknown>): Node {
   return plain('map', input, (forward, task) => (key, value, timestampMs) => {
-    forward(key, synchronous(change(value, key, infoOf(task, timestampMs)), 'map'), timestampMs)
+    const result = synchronous(change(value, key, infoOf(task, timestampMs)), 'map')
+    forward(key, inheritDigits(result, value), timestampMs)
   })
 }
 
 export function flatMap(input: Edge, change: RecordFunction<Iterable<unknown>>): Node {
   return plain('flatMap', input, (forward, task) => (key, value, timestampMs) => {
     for (const one of synchronous(change(value, key, infoOf(task, timestampMs)), 'flatMap')) {
-      forward(key, synchronous(one, 'flatMap'), timestampMs)
+      forward(key, inheritDigits(synchronous(one, 'flatMap'), value), timestampMs)
     }
   })
 }

@@ -7,7 +7,7 @@
  *   is replaced when a record brings its exact integer, which it used to equal.
  */
 import { bytesOf } from '../../../base/byte-text.ts'
-import { STRINGS_AND_NUMBERS } from '../../client/topics/exact-json.ts'
+import { STRINGS_AND_NUMBERS } from '../../client/topics/decimals.ts'
 import { operatorOf, rejectDoubts } from '../doubts.ts'
 import { recordsOfBlock } from '../flow/joins/join-blocks.ts'
 import type { Definition } from '../graph/definition.ts'

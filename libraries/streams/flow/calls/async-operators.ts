@@ -1,5 +1,6 @@
 /** `mapAsync` and `sink`: operators that call other services. */
 
+import { inheritDigits } from '../../../client/topics/decimals.ts'
 import type { Job, Ticket } from '../../graph/call.ts'
 import type { Edge, Forward, Node } from '../../graph/graph.ts'
 import { failedResult } from '../../record-error.ts'
@@ -77,7 +78,7 @@ export function mapAsync(
             lane: undefined,
             run: (signal) => change(value, key, signal()),
             onSuccess: (result) => {
-              results.settle(mapping, 'mapped', result)
+              results.settle(mapping, 'mapped', inheritDigits(result, value))
               return false
             },
             onFailure: (cause, attempts) => {

@@ -4,6 +4,7 @@ import { checkOptionNames, type OptionNames } from '../../../../base/option-name
 import type { RecordHeader } from '../../../../base/wire/batch/records.ts'
 import { durationMs } from '../../../client/options/duration.ts'
 import type { Codec } from '../../../client/topics/codec.ts'
+import { inheritDigits } from '../../../client/topics/decimals.ts'
 import type { Topic } from '../../../client/topics/topic.ts'
 import { unrounded } from '../../migrations/rounded-values.ts'
 import type { Output } from '../../partition.ts'
@@ -115,7 +116,7 @@ export class Attempt {
     if (options !== undefined) checkOptionNames('send()', options, SEND_OPTIONS)
     const record = {
       key: to.key === undefined || key === null ? null : to.key.encode(key),
-      value: value === null ? null : to.value.encode(value),
+      value: value === null ? null : to.value.encode(inheritDigits(value, this.value)),
       timestampMs: options?.timestampMs ?? this.timestampMs,
       headers: options?.headers ?? this.headers ?? [],
     }
@@ -130,7 +131,7 @@ export class Attempt {
     this.#expectRunning('emit')
     if (!hasStream)
       throw new Error(`${name} has no stream; add an option such as { emits: json() }`)
-    this.emitted.push([value, this.moment.deferred()])
+    this.emitted.push([inheritDigits(value, this.value), this.moment.deferred()])
   }
 
   #codec(): Codec<unknown> {

@@ -7,6 +7,7 @@
 
 import { bytesOf } from '../../../../base/byte-text.ts'
 import { type Codec, encodeText } from '../../../client/topics/codec.ts'
+import { withoutDigits } from '../../../client/topics/decimals.ts'
 import type { Edge, Node } from '../../graph/graph.ts'
 import { roundedBytesOf } from '../../migrations/rounded-rows.ts'
 import { indexPrefix } from '../../state/layout.ts'
@@ -36,7 +37,7 @@ export interface ForeignKeyJoin {
 export const NO_FOREIGN_KEY = 'no foreign key'
 
 function hashOf({ store }: Node, value: unknown): string {
-  return value === undefined ? '' : murmur3Text(store!.value.encode(value))
+  return value === undefined ? '' : murmur3Text(withoutDigits(store!.value, value))
 }
 
 function isHashOf(hash: string, left: Node, value: unknown): boolean {

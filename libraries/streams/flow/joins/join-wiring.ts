@@ -3,6 +3,7 @@
 import { UserError } from '../../../../base/errors.ts'
 import { checkOptionNames } from '../../../../base/option-names.ts'
 import { type Codec, keyCodecOf } from '../../../client/topics/codec.ts'
+import { inheritDigits } from '../../../client/topics/decimals.ts'
 import type { Topic } from '../../../client/topics/topic.ts'
 import type { Edge, Node } from '../../graph/graph.ts'
 import { synchronous } from '../../record-error.ts'
@@ -106,7 +107,7 @@ export function streamJoins(wiring: Wiring, left: Edge) {
       wiring.add(node)
       const combined = (port: string) => {
         const made = map({ node, port }, (pair, k) =>
-          combine((pair as Pair)[0], (pair as Pair)[1], k),
+          inheritDigits(combine((pair as Pair)[0], (pair as Pair)[1], k), ...(pair as Pair)),
         )
         return wiring.stream({ ...resultsOf(wiring.add(made)), key })
       }
@@ -255,7 +256,8 @@ function foreignKeyJoin(wiring: Wiring, name: string, spec: ForeignKeyJoin, code
   wiring.add(respond(spec.right, resultsOf(subscriptions), { ...stored, ...layout }, topic))
   const responses = [resultsOf(wiring.feedback(topic)), { node: subscriber, port: NO_FOREIGN_KEY }]
   const check = checkOf(wiring, store)
-  const join: Combine = (value, row, key) => check(spec.join(value, row, key), key)
+  const join: Combine = (value, row, key) =>
+    check(inheritDigits(spec.join(value, row, key), value, row), key)
   const result = resolve({ ...spec, join }, responses, {
     ...store,
     isPlaced: left.isPlaced,

@@ -4,6 +4,7 @@ import { textOf } from '../../../../base/byte-text.ts'
 import { UserError } from '../../../../base/errors.ts'
 import { durationMs } from '../../../client/options/duration.ts'
 import { decodeText } from '../../../client/topics/codec.ts'
+import { inheritDigits } from '../../../client/topics/decimals.ts'
 import type { Edge, Node, TaskContext } from '../../graph/graph.ts'
 import { synchronous, unreadable } from '../../record-error.ts'
 import type { Store } from '../../stores/store.ts'
@@ -53,7 +54,11 @@ export function lookup(input: Edge, table: Node, { by, wait, isLeft, join }: Loo
         if (row === undefined && hasKey && waitMs > 0) task.awaitRow(waitMs)
         if (row === undefined && hasKey) task.checkMiss(table, rowKey, timestampMs)
         if (row === undefined && !isLeft) return task.drop(node, hasKey ? 'unmatched' : 'null_key')
-        forward?.(key, synchronous(join(value, row, key), node.kind), timestampMs)
+        forward?.(
+          key,
+          inheritDigits(synchronous(join(value, row, key), node.kind), value, row),
+          timestampMs,
+        )
       }
     },
   }

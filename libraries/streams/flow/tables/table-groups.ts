@@ -6,6 +6,7 @@
 import { varintBytes, writeVarint } from '../../../../base/bytes.ts'
 import { UserError } from '../../../../base/errors.ts'
 import { type Codec, encodeText } from '../../../client/topics/codec.ts'
+import { withoutDigits } from '../../../client/topics/decimals.ts'
 import type { Edge, Node } from '../../graph/graph.ts'
 import { roundedBytesOf } from '../../migrations/rounded-rows.ts'
 import { murmur3Text } from '../../stores/murmur3.ts'
@@ -97,7 +98,7 @@ export function skipFailedRows(changes: Edge, store: Store, rows: Codec<unknown>
     open(task, out) {
       const cells = new StoreCache(store, task.load(store).committed, task.undo)
       const forward = out('results')
-      const bytesOf = (row: unknown) => (row === undefined ? undefined : rows.encode(row))
+      const bytesOf = (row: unknown) => (row === undefined ? undefined : withoutDigits(rows, row))
       task.keep(node, { take: () => cells.take(() => undefined), onCommitted: () => cells.trim() })
       return (key, change, timestampMs) => {
         const { before, after } = change as RowChange
