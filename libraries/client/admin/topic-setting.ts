@@ -15,14 +15,6 @@ import type { ConfigValue } from './types.ts'
 
 const EXIT_DENIED = 6
 
-/** Whether the DescribeConfigs ACL is missing. Does not wait for a topic that does not exist. */
-export function hasHiddenSettings(cluster: Cluster, topic: string): Promise<boolean> {
-  return configs.readConfigs(remoteRequests(cluster), { topic }).then(
-    () => false,
-    (error: unknown) => hasCode(error, [TOPIC_AUTHORIZATION_FAILED]),
-  )
-}
-
 /** Throws UserError if the user may not read the settings, and KafkaError or ClientError. */
 export async function readMeaning(
   requests: AdminRequests,

@@ -21,6 +21,10 @@ const ADDED_BYTES = 64 * 1024
 /** Allows for the key and the stamp of a row whose topic cannot be given more capacity. */
 const ROW_OVERHEAD_BYTES = 1024
 
+/** The change of a row carries both its old and its new value. */
+export const rowBytesFor = (inputBytes: number): number =>
+  Math.min(Math.max(ROW_BYTES_MIN, 2 * inputBytes + ADDED_BYTES), 2 ** 31 - 1)
+
 export class ClusterTopics implements TopicFacts {
   /** The size of a row that the internal topics accept by their settings. */
   #rowBytes = Infinity
@@ -130,8 +134,7 @@ export class ClusterTopics implements TopicFacts {
     const inputs = inputsOf(this.#app).filter((topic) => !internal.includes(topic))
     const limits = inputs.map((topic) => this.#maxBytes.get(topic) ?? 0)
     const inputBytes = Math.max(0, ...limits)
-    // The change of a row carries both its old and its new value.
-    const rowBytes = Math.max(ROW_BYTES_MIN, 2 * inputBytes + ADDED_BYTES)
+    const rowBytes = rowBytesFor(inputBytes)
     for (const topic of internal) {
       const hasRows = rowTopics.includes(topic)
       if ((this.#maxBytes.get(topic) ?? Infinity) >= (hasRows ? rowBytes : inputBytes)) continue

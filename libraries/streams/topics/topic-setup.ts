@@ -3,7 +3,7 @@
 import { createDeadLetterTopic, topicExists } from '../../client/admin/setup.ts'
 import { ANY_ADVICE, conflict, KEY_BY_ADVICE } from '../../client/admin/stream-apps.ts'
 import { CHECKPOINTS_SUFFIX } from '../../client/admin/stream-topics.ts'
-import { hasHiddenSettings } from '../../client/admin/topic-setting.ts'
+import { topicSetting } from '../../client/admin/topic-setting.ts'
 import type { Cluster, TopicOptions } from '../../client/cluster.ts'
 import { isUnknownTopic, missingTopic } from '../error-messages.ts'
 import { type Definition, hasState } from '../graph/definition.ts'
@@ -13,9 +13,9 @@ import { StateError } from '../state-error.ts'
 import type { Store } from '../stores/store.ts'
 import { deadlinesOf } from './erasure.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
+import { rowBytesFor } from './topic-facts.ts'
 
-/** Kafka's default limit on a request, so that it is not below the broker's limit on a record. */
-const ANY_SIZE = { 'max.message.bytes': String(100 * 1024 * 1024) }
+const MAX_BYTES = 'max.message.bytes'
 
 /**
  * Every start reads the checkpoints. Compaction skips the segment that is being written, and keeps
@@ -52,15 +52,18 @@ export async function prepareTopics(
     }
   }
   const rowTopics = rowTopicsOf(app)
+  // Without AlterConfigs, a topic's size limit cannot be raised after its creation.
+  const size = rowTopics.length > 0 && (await rowLimitOf(cluster, [...counts.keys()], app))
   const deadlines = await deadlinesOf(cluster, app)
   for (const own of ownTopics(app, (one) => counts.get(one), backupOf)) {
     const { name, partitions } = own
-    // Without the ACLs for its settings, a topic's size limit cannot be raised after its creation.
-    const isNew = rowTopics.includes(name) && !(await topicExists(cluster, name))
-    const isFixed = isNew && (await hasHiddenSettings(cluster, name))
     const deadline = deadlines.get(name)
     const inherited = deadline && { [deadline.setting]: String(deadline.lagMs) }
-    await prepareInternalTopic(cluster, own, isFixed ? { ...ANY_SIZE, ...inherited } : inherited)
+    await prepareInternalTopic(
+      cluster,
+      own,
+      rowTopics.includes(name) ? { ...size, ...inherited } : inherited,
+    )
     const count = await partitionsOfMade(cluster, name)
     if (count === partitions) continue
     const mismatch = mismatchOf(app, name, count, partitions)
@@ -77,6 +80,13 @@ export async function prepareTopics(
   const own = { name, partitions: 1, configs: { 'cleanup.policy': 'compact' } }
   await prepareInternalTopic(cluster, own, KEPT_SHORT)
   await partitionsOfMade(cluster, name)
+}
+
+async function rowLimitOf(cluster: Cluster, topics: readonly string[], app: Definition) {
+  const internal = internalTopicsOf(app)
+  const inputs = topics.filter((topic) => !internal.includes(topic))
+  const limits = await Promise.all(inputs.map((one) => topicSetting(cluster, one, MAX_BYTES)))
+  return { [MAX_BYTES]: String(rowBytesFor(Math.max(0, ...limits.map((one) => Number(one ?? 0))))) }
 }
 
 /** Describes an internal topic that has `count` partitions but needs `wanted`. */
