@@ -17,6 +17,9 @@ export const MEANING_SETTINGS = [
   'segment.ms',
 ] as const
 
+/** The only broker setting that every client may read, if its request names no other. */
+export const REGISTRY_URL = 'schema.registry.advertised.url'
+
 export type MeaningSetting = (typeof MEANING_SETTINGS)[number]
 
 /** Whether the keys of a DescribeConfigs request are all such settings. No key means every one. */

@@ -1,10 +1,17 @@
 /** Connects a command to a schema registry. */
 import { Option } from 'commander'
-import { UserError } from '../../base/errors.ts'
+import { isLoopbackHost } from '../../base/address.ts'
+import { messageOf, UserError } from '../../base/errors.ts'
+import { REGISTRY_URL } from '../../base/wire/topic-meaning.ts'
+import { readConfigs } from '../../libraries/client/admin/configs.ts'
+import { once, remoteRequests } from '../../libraries/client/admin/requests.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
+import { ClientError, KafkaError } from '../../libraries/client/errors.ts'
 import { httpTransport, isHttpUrl } from '../../libraries/schemas/http-transport.ts'
 import { RestClient } from '../../libraries/schemas/rest-client.ts'
 import { RegistryError, type Transport, UNAVAILABLE } from '../../libraries/schemas/rest-types.ts'
 import { InvalidSchemaError, MAP_ENTRIES } from '../../libraries/schemas/schema.ts'
+import { securityOf } from './client-properties.ts'
 import { HttpClient } from './http-client.ts'
 import {
   DEFAULT_BOOTSTRAP,
@@ -14,7 +21,7 @@ import {
   withCluster,
 } from './session.ts'
 
-/** The three nodes of `odradek dev`. */
+/** The three nodes of `odradek dev`, for a cluster that advertises no registry. */
 export const DEFAULT_URLS = 'http://127.0.0.1:8081,http://127.0.0.1:8181,http://127.0.0.1:8281'
 const TIMEOUT_MS = 30_000
 
@@ -32,7 +39,7 @@ export class ForeignRegistryError extends UserError {}
 export function registryOption(): Option {
   const help = 'URLs of the schema registry, which may contain USER:PASSWORD@'
   const option = new Option('--registry <urls>', help).env('SCHEMA_REGISTRY_URL')
-  return option.default(DEFAULT_URLS, 'those of odradek dev')
+  return option.default(DEFAULT_URLS, "the cluster's own")
 }
 
 export function mapEntriesOption(note = ' (implies --schema)'): Option {
@@ -49,33 +56,63 @@ export async function withRegistry<T>(
   work: (client: RestClient) => Promise<T>,
 ) {
   const options: Target = typeof target === 'string' ? { registry: target } : target
-  const urls = options.registry.split(',')
-  if (!urls.every(isHttpUrl)) {
+  if (!options.registry.split(',').every(isHttpUrl)) {
     throw new UserError('a schema registry needs a URL such as http://localhost:8081', EXIT.usage)
   }
-  const http = new HttpClient(options.commandConfig, isOwnCluster.bind(undefined, options))
-  const request = http.request.bind(http)
-  const transport = httpTransport({ urls, request, timeoutMs: TIMEOUT_MS })
-  const isDefault = typeof target !== 'string' && options.registry === DEFAULT_URLS
-  let isChecked = !isDefault && !(options.isRegistryInherited && namedBrokers(options))
-  const checked: Transport = async (one) => {
-    if (!isChecked) await expectOwnRegistry(new RestClient(transport), options)
-    isChecked = true
-    return transport(one)
+  let found: Promise<Transport> | undefined
+  const lazy: Transport = async (one) => {
+    found ??= transportOf(options, typeof target !== 'string' && options.registry === DEFAULT_URLS)
+    return (await found)(one)
   }
   try {
-    return await work(new RestClient(checked))
+    return await work(new RestClient(lazy))
   } catch (cause) {
     throw userErrorOf(cause)
   }
 }
 
-function clusterIdOf(options: Target) {
+async function transportOf(options: Target, isDefault: boolean): Promise<Transport> {
+  const brokers = namedBrokers(options)
+  const hasCluster = brokers !== undefined || options.bootstrap !== undefined
+  const advertised = isDefault && hasCluster ? await inCluster(options, advertisedUrls) : []
+  const urls = advertised.length > 0 ? advertised : options.registry.split(',')
+  // Without TLS to the brokers, anyone on the network path could have named another machine.
+  const isTrusted =
+    advertised.every((url) => isLoopbackHost(new URL(url).hostname)) ||
+    securityOf(options.commandConfig).trust !== undefined
+  const http = new HttpClient(options.commandConfig, (id, hasOwnCa) => {
+    return isTrusted && isOwnCluster(options, id, hasOwnCa)
+  })
+  const transport = httpTransport({ urls, request: http.request.bind(http), timeoutMs: TIMEOUT_MS })
+  if (isDefault ? hasCluster : options.isRegistryInherited && brokers !== undefined) {
+    await expectOwnRegistry(new RestClient(transport), options, advertised)
+  }
+  return transport
+}
+
+function inCluster<T>(options: Target, work: (cluster: Cluster) => Promise<T>): Promise<T> {
   const { bootstrap = DEFAULT_BOOTSTRAP, timeout = `${TIMEOUT_MS}` } = options
-  return withCluster(
-    { ...options, bootstrap, timeout, output: 'text' },
-    async (cluster) => (await cluster.metadata([])).clusterId,
-  )
+  return withCluster({ ...options, bootstrap, timeout, output: 'text' }, work)
+}
+
+const clusterIdOf = (options: Target) =>
+  inCluster(options, async (cluster) => (await cluster.metadata([])).clusterId)
+
+/** Leaves out a broker that is down, or that does not know the setting. */
+async function advertisedUrls(cluster: Cluster): Promise<string[]> {
+  const requests = once(remoteRequests(cluster))
+  const urlOf = async ({ nodeId, host }: { nodeId: number; host: string }) => {
+    try {
+      const configs = await readConfigs(requests, { broker: nodeId }, nodeId, [REGISTRY_URL])
+      const own = host.includes(':') ? `[${host}]` : host
+      return configs.get(REGISTRY_URL)?.value?.replace('//0.0.0.0:', `//${own}:`) ?? ''
+    } catch (error) {
+      if (error instanceof KafkaError || error instanceof ClientError) return ''
+      throw error
+    }
+  }
+  const urls = await Promise.all((await cluster.metadata([])).brokers.map(urlOf))
+  return [...new Set(urls.filter(isHttpUrl))]
 }
 
 /** If a command names a registry and no brokers, only the file's CAs identify the cluster. */
@@ -86,22 +123,28 @@ async function isOwnCluster(options: Target, id: string | undefined, hasOwnCa: b
 }
 
 /**
- * Next to brokers that the user has named, the default registry must report their cluster ID, and
- * an inherited one must not report another.
+ * Next to brokers that the user has named, a registry that the user has not named must report their
+ * cluster ID, because a loopback address may lead to another one. An inherited one must not report
+ * another ID.
  */
-async function expectOwnRegistry(client: RestClient, options: Target): Promise<void> {
+async function expectOwnRegistry(client: RestClient, options: Target, advertised: string[]) {
   const brokers = namedBrokers(options)
-  if (brokers === undefined && options.bootstrap === undefined) return
   type Identity = { scope?: { clusters?: Record<string, string> } }
   // Some registries lack this route. Any other failure recurs when a schema is requested.
-  const identity = await client.call<Identity>('GET', '/v1/metadata/id').catch(() => undefined)
+  let failure = 'it does not belong to this cluster'
+  const identity = await client.call<Identity>('GET', '/v1/metadata/id').catch((error: unknown) => {
+    failure = messageOf(error)
+  })
   const owner = identity?.scope?.clusters?.['kafka-cluster']
   const isDefault = options.registry === DEFAULT_URLS
-  if (owner ? owner === (await clusterIdOf(options)) : !isDefault || brokers === undefined) return
-  const place = isDefault ? 'the default address' : 'SCHEMA_REGISTRY_URL'
+  const isAccepted = !isDefault || (brokers === undefined && advertised.length === 0)
+  if (owner ? owner === (await clusterIdOf(options)) : isAccepted) return
+  const place = isDefault ? advertised.join(', ') : 'SCHEMA_REGISTRY_URL'
+  const problem = place
+    ? `has no usable schema registry at ${place} (${failure})`
+    : 'advertises no schema registry'
   throw new ForeignRegistryError(
-    `the schema registry of the cluster at ${brokers ?? DEFAULT_BOOTSTRAP} was not found at ` +
-      `${place}; pass its URL with --registry`,
+    `the cluster at ${brokers ?? DEFAULT_BOOTSTRAP} ${problem}; pass its URL with --registry`,
     EXIT.usage,
   )
 }

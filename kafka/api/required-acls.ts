@@ -4,7 +4,7 @@
  */
 import { CLUSTER_NAME, type Operation, type Resource } from '../../base/security/acls.ts'
 import { ZERO_UUID } from '../../base/wire/schema.ts'
-import { namesOnlyMeaning } from '../../base/wire/topic-meaning.ts'
+import { namesOnlyMeaning, REGISTRY_URL } from '../../base/wire/topic-meaning.ts'
 
 /** One required permission. `T` is the request, or the part of it, that needs the permission. */
 export interface Need<T> {
@@ -89,7 +89,8 @@ interface ConfigResource {
 const TOPIC_CONFIG = 2
 const GROUP_CONFIG = 32
 /** Brokers, broker loggers and client metrics. The handler rejects unknown resource types. */
-const CLUSTER_CONFIGS: ReadonlySet<number> = new Set([4, 8, 16])
+const BROKER_CONFIG = 4
+const CLUSTER_CONFIGS: ReadonlySet<number> = new Set([BROKER_CONFIG, 8, 16])
 
 /** Returns the permissions needed to describe or alter configs. */
 export function configNeeds(
@@ -103,13 +104,19 @@ export function configNeeds(
     { to: 'read', on: 'topic', name },
     { to: 'write', on: 'topic', name },
   ]
+  const isPublic = ({ resourceType, configurationKeys: keys }: ConfigResource) =>
+    to === 'describeConfigs' &&
+    resourceType === BROKER_CONFIG &&
+    keys?.length === 1 &&
+    keys[0] === REGISTRY_URL
   return [
     { to, on: 'topic', name: nameIf(TOPIC_CONFIG), or: to === 'describeConfigs' ? users : [] },
     { to, on: 'group', name: nameIf(GROUP_CONFIG) },
     {
       to,
       on: 'cluster',
-      name: ({ resourceType }) => (CLUSTER_CONFIGS.has(resourceType) ? CLUSTER_NAME : undefined),
+      name: (asked) =>
+        CLUSTER_CONFIGS.has(asked.resourceType) && !isPublic(asked) ? CLUSTER_NAME : undefined,
     },
   ]
 }

@@ -4,10 +4,13 @@
  * follow Kafka (KIP-226, KIP-569) even where that is surprising. For example, a topic whose
  * retention comes from `log.retention.hours` has the correct value but the source "default".
  */
+import { hostPort, WILDCARDS } from '../../base/address.ts'
+import { REGISTRY_URL } from '../../base/wire/topic-meaning.ts'
 import { BROKER_SETTINGS, brokerSynonyms } from './broker-settings.ts'
 import { CLIENT_METRICS_SETTINGS } from './client-metrics-settings.ts'
 import { type Setting, TYPE_CODES } from './definition.ts'
 import { GROUP_SETTINGS } from './group-settings.ts'
+import { nodeSecurity } from './node-security.ts'
 import { brokerSetting, type Settings, SOURCE } from './settings.ts'
 import { effectiveValue, ignoresDefaultPolicy } from './topic-log-config.ts'
 import { TOPIC_SETTINGS } from './topic-settings.ts'
@@ -154,9 +157,21 @@ export function describeBroker(
     }
     const isHidden = setting.isInternal || setting.isDynamicOnly
     if (isHidden && !settings.isSet(setting.name)) continue
-    rows.push(row(setting, settings.raw(setting.name), all, readOnly))
+    const value =
+      setting.name === REGISTRY_URL ? registryUrlOf(settings) : settings.raw(setting.name)
+    rows.push(row(setting, value, all, readOnly))
   }
   return [...rows, ...unknownOfBroker(settings, names, isDefault)]
+}
+
+/** A client replaces the wildcard with the host by which it knows the broker. */
+function registryUrlOf(settings: Settings): string {
+  const given = settings.text('schema.registry.advertised.url')
+  const address = settings.address('schema.registry.address')
+  if (given !== '' || address === undefined) return given
+  const scheme = nodeSecurity(settings).servesHttps ? 'https' : 'http'
+  const host = WILDCARDS.includes(address.host) ? '0.0.0.0' : address.host
+  return `${scheme}://${hostPort({ ...address, host })}`
 }
 
 /** Describes unknown settings. Their values are hidden, since they may be secrets of a plugin. */

@@ -112,6 +112,10 @@ export const OWN_SETTINGS: readonly Setting[] = [
       '[schema registry](../operate/schema-registry.md). `http.tls` applies to ' +
       'it too. An empty value disables it.',
   ),
+  text('schema.registry.advertised.url', '', null, FIXED).is(
+    "The URL at which commands reach this node's schema registry, for example through a proxy. " +
+      'Every client may read it. By default, it follows from `schema.registry.address`.',
+  ),
   int('schema.registry.max.bytes', 268_435_456, atLeast(1), CLUSTER).is(
     'The approximate size of all schemas at which the registry rejects new ones. Each node that ' +
       'uses the registry keeps them in memory.',
