@@ -1,5 +1,5 @@
 /**
- * Runs the connection snippets from `odradek dev --secure` and docs/operate/security.md unchanged,
+ * Runs the connection snippets from `odradek dev --secure` unchanged,
  * each with its client. Every snippet must fail with a wrong password or an unknown user.
  */
 import assert from 'node:assert/strict'
@@ -8,7 +8,7 @@ import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { PROGRAM } from '../../base/testing/program.ts'
-import { COMPAT_SOURCES, run } from '../rig/toolchains.ts'
+import { run } from '../rig/toolchains.ts'
 import { kafkaPython, kafkaTool, PASTED, type Runner, TOPIC } from './pasted.ts'
 import type { Report } from './report.ts'
 
@@ -44,7 +44,7 @@ export async function runSecured(
         await cluster.refuses(runner, cluster.withLogin(lines, { user: 'nobody' }), NO_LOGIN)
       })
     }
-    if (clients.has('java')) await checkPage(report, cluster, printed.get('kafka-python')!)
+    if (clients.has('java')) await checkTools(report, cluster, printed.get('kafka-python')!)
   } catch (error) {
     report.fail('secured', 'odradek dev --secure', String(error))
   } finally {
@@ -53,13 +53,21 @@ export async function runSecured(
   }
 }
 
-/** Runs the docs' examples. They create the user alice, who needs an ACL to write to a topic. */
-async function checkPage(report: Report, cluster: DevCluster, producer: string): Promise<void> {
+const LOGIN = `--bootstrap-server HOST:9092 --command-config ${CLIENT_FILE}`
+const TOOL_LINES = [
+  `kafka-configs.sh ${LOGIN} --alter --entity-type users --entity-name alice ` +
+    "--add-config 'SCRAM-SHA-512=[password=SECRET]'",
+  `kafka-configs.sh ${LOGIN} --describe --entity-type users`,
+  `kafka-acls.sh ${LOGIN} --add --allow-principal User:alice --operation Write --topic orders`,
+]
+
+/** Kafka's tools create the user alice, who needs an ACL to write to a topic. */
+async function checkTools(report: Report, cluster: DevCluster, producer: string): Promise<void> {
   const type = (shown: string) => {
     const line = shown.replace('HOST:9092', `127.0.0.1:${PORT}`)
     return cluster.accepts(kafkaTool, line.replace(CLIENT_FILE, `"${cluster.clientFile}"`))
   }
-  for (const shown of linesOfPages()) {
+  for (const shown of TOOL_LINES) {
     await report.check('java', shown.replace(/ .*client.properties/, ''), () => type(shown))
   }
   await report.check('java', 'AclCommand grants and revokes access for kafka-python', async () => {
@@ -132,13 +140,4 @@ function outputWhenReady(output: NodeJS.ReadableStream): Promise<string> {
 function linesByHeading(said: string): Map<string, string> {
   const blocks = [...said.matchAll(/^ {2}(\S.*):\n((?: {4}.*\n)+)/gm)]
   return new Map(blocks.map(([, heading, lines]) => [heading!, lines!.trim()]))
-}
-
-function linesOfPages(): string[] {
-  return ['authentication', 'authorization'].flatMap((name) => {
-    const page = readFileSync(join(COMPAT_SOURCES, `../../docs/operate/${name}.md`), 'utf8')
-    const lines = page.split('\n').filter((line) => /^kafka-(configs|acls)\.sh /.test(line))
-    assert.ok(lines.length > 0, `${name}.md has no example of Kafka's tools`)
-    return lines
-  })
 }

@@ -1,6 +1,6 @@
 /** odradek partition move|moves|elect|skip-corrupt */
 
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import { rebalanceStatus } from '../../../libraries/client/admin/rebalance.ts'
 import { reassignPartition, runElections } from '../../../libraries/client/admin/replicas.ts'
@@ -18,6 +18,7 @@ import { ask } from '../../confirm.ts'
 import { type Format, printRows, printStatus } from '../../output.ts'
 import { obstaclesOf, STALLED_MS } from '../placement/progress.ts'
 import { awaited, movesOf, progressOf } from '../placement/reassignments.ts'
+import { moveToLogDir } from './log-dir-move.ts'
 import { addSkipCorruptCommand } from './skip-corrupt.ts'
 
 const POLL_MS = 500
@@ -33,6 +34,12 @@ export function addPartitionCommands(program: Command): void {
       ),
   )
     .option('--cancel', 'Cancel the reassignment in progress; no node IDs are needed')
+    .addOption(
+      new Option(
+        '--log-dir <path>',
+        'Only move the replica of one node to this log directory',
+      ).conflicts('cancel'),
+    )
     .option('--wait', 'Wait until the reassignment completes')
     .option('--yes', 'Do not ask before lowering the replication factor')
     .action((text: string, nodes: string | undefined, options: SharedOptions & MoveOptions) =>
@@ -74,6 +81,7 @@ export interface ElectOptions {
 
 interface MoveOptions {
   readonly cancel?: boolean
+  readonly logDir?: string
   readonly wait?: boolean
   readonly yes?: boolean
 }
@@ -95,6 +103,10 @@ async function move(
   nodes: string | undefined,
   options: MoveOptions,
 ): Promise<void> {
+  if (options.logDir !== undefined) {
+    const nodeId = int32(nodes ?? '', 'with --log-dir, the node ID')
+    return moveToLogDir(cluster, { topic, index, nodeId }, options.logDir, options.wait === true)
+  }
   if (options.cancel !== true && nodes === undefined) {
     throw new UserError('specify the node IDs of the new replicas, for example 1,2,3', EXIT.usage)
   }

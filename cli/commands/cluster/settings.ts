@@ -1,5 +1,5 @@
 /** odradek cluster settings|alter */
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import {
   alterManyConfigs,
@@ -21,6 +21,7 @@ import { splitSetting } from '../topics/split-setting.ts'
 
 interface Options extends SharedOptions {
   readonly node?: string
+  readonly clientMetrics?: string
   readonly config?: string[]
   readonly deleteConfig?: string[]
   readonly yes?: boolean
@@ -28,12 +29,21 @@ interface Options extends SharedOptions {
 
 const NODE = ['--node <id>', 'Only the settings of this broker'] as const
 
-const resourceOf = ({ node }: Options) =>
-  node === undefined ? ('cluster' as const) : { broker: int32(node, '--node') }
+const metricsOption = () =>
+  new Option(
+    '--client-metrics <name>',
+    'The settings of this subscription to client metrics',
+  ).conflicts('node')
+
+function resourceOf({ node, clientMetrics }: Options) {
+  if (clientMetrics !== undefined) return { subscription: clientMetrics }
+  return node === undefined ? ('cluster' as const) : { broker: int32(node, '--node') }
+}
 
 export function addSettingsCommands(group: Command): void {
   withSharedOptions(group.command('settings').description('List the dynamic broker settings'))
     .option(...NODE)
+    .addOption(metricsOption())
     .action((options: Options) =>
       withCluster(options, async (cluster, format) => {
         const [values] = await readOverrides(remoteRequests(cluster), [resourceOf(options)])
@@ -52,6 +62,7 @@ export function addSettingsCommands(group: Command): void {
     .option('-c, --config <key=value...>', 'Settings to add or change')
     .option('-d, --delete-config <key...>', "Settings to reset to the value in the nodes' files")
     .option(...NODE)
+    .addOption(metricsOption())
     .option('--yes', 'Do not ask for confirmation if the change can delete records')
     .action((options: Options) => {
       if ((options.config ?? options.deleteConfig) === undefined) {
@@ -69,16 +80,16 @@ async function alter(cluster: Cluster, options: Options): Promise<void> {
     ...(options.deleteConfig ?? []).map((name) => [name, null] as const),
   ])
   await alterManyConfigs(requests, [[resource, changes]], true)
-  const { brokers } = await cluster.metadata([])
-  const present = await readConfigs(
-    requests,
-    resource === 'cluster' ? { broker: brokers[0]!.nodeId } : resource,
-  )
-  const { clusterDeletionBy } = await import('../topics/deletion-preview.ts')
-  const values = new Map([...present].map(([name, { value }]) => [name, value]))
-  const deletions = clusterDeletionBy(values, changes)
-  for (const line of deletions) printStatus(`warning: ${line}`)
-  if (deletions.length > 0) await ask('let the topics delete records?', options.yes === true)
+  if (options.clientMetrics === undefined) {
+    const { brokers } = await cluster.metadata([])
+    const broker = options.node === undefined ? brokers[0]!.nodeId : int32(options.node, '--node')
+    const present = await readConfigs(requests, { broker })
+    const { clusterDeletionBy } = await import('../topics/deletion-preview.ts')
+    const values = new Map([...present].map(([name, { value }]) => [name, value]))
+    const deletions = clusterDeletionBy(values, changes)
+    for (const line of deletions) printStatus(`warning: ${line}`)
+    if (deletions.length > 0) await ask('let the topics delete records?', options.yes === true)
+  }
   await alterManyConfigs(requests, [[resource, changes]])
   printStatus('altered the settings')
 }

@@ -3,7 +3,8 @@
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import { alterConfigs, readConfigs } from '../../../libraries/client/admin/configs.ts'
-import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import { lookUpEach } from '../../../libraries/client/admin/offset-lookup.ts'
+import { once, remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { createTopics, growTopic } from '../../../libraries/client/admin/topics.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { ClientError, check, KafkaError } from '../../../libraries/client/errors.ts'
@@ -134,8 +135,10 @@ function addDescribe(topic: Command): void {
         }))
         .sort((a, b) => a.partition - b.partition)
       const configs = await topicSettings(cluster, name)
+      const tiers = await tiersOf(cluster, name, configs, partitions.length)
       if (!isText(format)) {
-        const description = { name, id: found!.topicId, configs, partitions }
+        const rows = partitions.map((one) => ({ ...one, ...tiers[one.partition] }))
+        const description = { name, id: found!.topicId, configs, partitions: rows }
         return printResult(description, format === 'ndjson' ? 'json' : format, '')
       }
       print(`topic ${name}  id ${found!.topicId}`)
@@ -148,12 +151,42 @@ function addDescribe(topic: Command): void {
           { title: 'REPLICAS', value: (row) => row.replicas.join(',') },
           { title: 'ISR', value: (row) => row.isr.join(',') },
           { title: 'EPOCH', value: (row) => row.epoch, isWide: true },
+          ...(tiers.length === 0 ? [] : TIER_COLUMNS).map(([title, field]) => ({
+            title,
+            value: (row: { partition: number }) => tiers[row.partition]![field] ?? '-',
+          })),
         ],
         format,
       )
       for (const move of moves) print(`partition ${move.partition} ${progressOf(move)}`)
     }),
   )
+}
+
+const TIER_COLUMNS = [
+  ['FIRST LOCAL', 'earliestLocal'],
+  ['LAST TIERED', 'latestTiered'],
+] as const
+/** The special timestamps of ListOffsets (KIP-405, KIP-1005). */
+const EARLIEST_LOCAL = -4
+const LATEST_TIERED = -5
+
+/** Returns where the records of each partition of a tiered topic are, as far as leaders respond. */
+async function tiersOf(
+  cluster: Cluster,
+  topic: string,
+  configs: Record<string, string>,
+  count: number,
+) {
+  if (configs['remote.storage.enable'] !== 'true') return []
+  const partitions = Array.from({ length: count }, (_, index) => index)
+  const lookUp = (at: number) =>
+    lookUpEach(once(remoteRequests(cluster)), { topic, partitions, at })
+  const [local, tiered] = await Promise.all([lookUp(EARLIEST_LOCAL), lookUp(LATEST_TIERED)])
+  const known = (offset: unknown) => (typeof offset === 'number' && offset >= 0 ? offset : null)
+  return partitions.map((index) => {
+    return { earliestLocal: known(local.get(index)), latestTiered: known(tiered.get(index)) }
+  })
 }
 
 /** Lists reassignments if possible. The rest of `describe` works without a controller. */

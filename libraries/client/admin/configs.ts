@@ -10,6 +10,7 @@ const KINDS = {
   broker: { resourceType: 4, ownSource: 2 },
   group: { resourceType: 32, ownSource: 8 },
   cluster: { resourceType: 4, ownSource: 3 },
+  subscription: { resourceType: 16, ownSource: 7 },
 } as const
 const SET = 0
 const DELETE = 1
@@ -21,8 +22,8 @@ export interface ListChange {
   readonly item: string
 }
 
-/** `cluster` has the settings that apply to every broker. */
-type Resource = ConfigResource | 'cluster'
+/** `cluster` has the settings that apply to every broker. A subscription selects client metrics. */
+type Resource = ConfigResource | 'cluster' | { readonly subscription: string }
 type Changes = Readonly<Record<string, ConfigChanges[string] | ListChange>>
 
 /** Returns all settings or `names`, of any node or `nodeId`. Throws KafkaError or ClientError. */

@@ -160,7 +160,8 @@ function adviceFor(damage: Damage, partition: Partition, rebuildableFrom = 0): s
     return (
       `The objects just before offset ${rebuildableFrom} are missing too, as when retention has ` +
       'run since a restored copy of the data directories was made. To read the later ones, ' +
-      `delete the records before offset ${rebuildableFrom} with kafka-delete-records.sh. If the ` +
+      `delete the records before offset ${rebuildableFrom} with ` +
+      '`odradek topic truncate TOPIC --partition N --before OFFSET`. If the ' +
       'cluster did not delete these objects itself, put them back instead.' +
       (logStartOffset < rebuildableFrom ? saveFirst : '')
     )
