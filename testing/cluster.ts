@@ -29,6 +29,7 @@ import { rejectForeignLocation } from '../kafka/metadata/identity/foreign-direct
 import { newUuid } from '../kafka/metadata/identity/meta-properties.ts'
 import { Node } from '../node/node.ts'
 import { Bridge } from './bridge.ts'
+import type { Declared } from './declared.ts'
 import { FolderDisk } from './folder-disk.ts'
 import { hostOf, KAFKA_PORT, nodeSettings } from './node-settings.ts'
 import { checkOptions, NODE_PORT_STEP, NODES_DEFAULT, type TestClusterOptions } from './options.ts'
@@ -49,7 +50,9 @@ export async function startCluster(
 ): Promise<TestCluster> {
   checkRuntime()
   checkOptions(options)
-  const cluster = new TestCluster(options, listener)
+  const path = options.file
+  const file = path === undefined ? path : (await import('./declared.ts')).declared(path, options)
+  const cluster = new TestCluster(options, listener, file)
   try {
     await cluster.start()
   } catch (error) {
@@ -80,11 +83,13 @@ export class TestCluster {
   readonly #heldPorts = new HeldPorts()
   readonly #pump: Pump
   readonly #options: TestClusterOptions
+  readonly #declared: Declared | undefined
   readonly #authority: MadeCertificate | undefined
   readonly #warnings = new Set<string>()
 
   /** Use `startCluster`. */
-  constructor(options: TestClusterOptions, listener?: unknown) {
+  constructor(options: TestClusterOptions, listener?: unknown, declared?: unknown) {
+    this.#declared = declared as Declared | undefined
     const { nodes = NODES_DEFAULT, directory, seed = 1, port } = options
     if (directory !== undefined) rejectForeignLocation(new RealDisk(), directory)
     // The same seed would repeat the incarnation and topic IDs that the directory already contains.
@@ -110,7 +115,12 @@ export class TestCluster {
         authority: this.#authority,
         settingsAt: (bound) => ({
           ...settings,
-          ...nodeSettings(options, { id, port: bound }, (message) => this.#warn(message)),
+          ...nodeSettings(
+            options,
+            { id, port: bound },
+            (message) => this.#warn(message),
+            this.#declared?.file,
+          ),
         }),
         folder: directory && `${directory}/${hostOf(id)}`,
         registry,
@@ -153,7 +163,9 @@ export class TestCluster {
         running[at] = ready as Node
       }),
     )
-    const starts = Promise.all(boots).then(() => provision(running, this.#options, deps))
+    const starts = Promise.all(boots).then(() =>
+      provision(running, this.#options, deps, this.#declared),
+    )
     // No client is connected yet, so virtual time can run ahead unless a real disk is in use.
     const isInMemory = this.#options.directory === undefined
     if (isInMemory && !(await this.#pump.runAhead(starts, READY_WITHIN_MS))) {

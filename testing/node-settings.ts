@@ -5,6 +5,7 @@
  */
 import { hostPort } from '../base/address.ts'
 import { UserError } from '../base/errors.ts'
+import type { ClusterFile } from '../kafka/cluster-file/cluster-file.ts'
 import { withoutPrefix } from '../kafka/config/listener-overrides.ts'
 import { parseListeners, parseProtocolMap } from '../kafka/config/listeners.ts'
 import { brokerSetting } from '../kafka/config/settings.ts'
@@ -43,7 +44,12 @@ interface Place {
 export const hostOf = (id: number): string => `node-${id}`
 
 /** Throws UserError. */
-export function nodeSettings(options: TestClusterOptions, place: Place, warn: Warn): Values {
+export function nodeSettings(
+  options: TestClusterOptions,
+  place: Place,
+  warn: Warn,
+  file?: ClusterFile,
+): Values {
   const { nodes = NODES_DEFAULT, settings = {}, users } = options
   const voters = Array.from(
     { length: nodes },
@@ -68,7 +74,7 @@ export function nodeSettings(options: TestClusterOptions, place: Place, warn: Wa
   const [controller] = listOf(values['controller.listener.names'])
   const protocols = protocolSettings(options, values, name)
   return {
-    ...permissionSettings({ ...values, ...protocols }, name),
+    ...permissionSettings({ ...values, ...protocols }, name, users, file),
     ...values,
     ...protocols,
     listeners: `${name}://:${KAFKA_PORT},${controller}://${hostOf(place.id)}:${CLUSTER_PORT}`,
@@ -124,12 +130,20 @@ function protocolSettings(
   return { [PROTOCOLS]: [...protocols].map((pair) => pair.join(':')).join(',') }
 }
 
-/** Users may do everything until the test names an administrator or creates an ACL. */
-function permissionSettings(values: Values, name: string): Values {
+/** Names the administrator, unless the test's settings decide who may do what. */
+function permissionSettings(
+  values: Values,
+  name: string,
+  users: TestClusterOptions['users'],
+  file: ClusterFile | undefined,
+): Values {
   const protocol = parseProtocolMap(PROTOCOLS, values[PROTOCOLS] ?? '').get(name) ?? name
   const isDecided = Boolean(values['super.users'] || values['authorizer.class.name'])
-  const isFree = protocol.startsWith('SASL_') && !isDecided
-  return isFree ? { 'allow.everyone.if.no.acl.found': 'true' } : {}
+  if (!protocol.startsWith('SASL_') || isDecided) return {}
+  // Users from the settings may do everything until the test creates an ACL.
+  if (users === undefined) return { 'allow.everyone.if.no.acl.found': 'true' }
+  const first = Object.keys(users).find((user) => !Object.hasOwn(file?.users ?? {}, user))
+  return first === undefined ? {} : { 'super.users': `User:${first}` }
 }
 
 /** An address other than the node's own is right only if the test runs a proxy there. */

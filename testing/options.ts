@@ -25,8 +25,16 @@ export interface TestClusterOptions {
   readonly port?: number | undefined
   /** Topics that exist when the cluster has started. Those in `directory` stay as they are. */
   readonly topics?: readonly (string | TestTopic)[] | undefined
-  /** Passwords by user name. Clients must then authenticate with SASL/PLAIN or SCRAM. */
+  /**
+   * Passwords by user name. Clients must then authenticate with SASL/PLAIN or SCRAM. The first user
+   * that is not in `file` is the administrator, and the others have only what their ACLs allow.
+   */
   readonly users?: Readonly<Record<string, string>> | undefined
+  /**
+   * The path of a cluster file to apply, as `odradek apply` does. Its users and roles apply only
+   * with `users`. The password of a user who is not listed there is the user's name.
+   */
+  readonly file?: string | undefined
   /** Whether Kafka clients must connect with TLS. They need to trust `cluster.ca`. */
   readonly tls?: boolean | undefined
 }
@@ -58,6 +66,7 @@ const OPTIONS: OptionNames<TestClusterOptions> = {
   port: true,
   topics: true,
   users: true,
+  file: true,
   tls: true,
 }
 const TOPIC_OPTIONS: OptionNames<TestTopic> = {
@@ -70,7 +79,7 @@ const TOPIC_OPTIONS: OptionNames<TestTopic> = {
 /** Throws UserError. */
 export function checkOptions(options: TestClusterOptions): void {
   checkOptionNames('startCluster()', options, OPTIONS)
-  const { nodes = NODES_DEFAULT, directory, port, topics = [], users } = options
+  const { nodes = NODES_DEFAULT, port, topics = [], users } = options
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > NODES_MAX) {
     throw new UserError(`startCluster takes one to ${NODES_MAX} nodes, not ${String(nodes)}`)
   }
@@ -79,8 +88,10 @@ export function checkOptions(options: TestClusterOptions): void {
     if (value === undefined || typeof value === 'boolean') continue
     throw new UserError(`${name} of startCluster must be true or false, not '${String(value)}'`)
   }
-  if (directory !== undefined && (typeof directory !== 'string' || directory === '')) {
-    throw new UserError(`the directory of startCluster must be a path, not '${String(directory)}'`)
+  for (const name of ['directory', 'file'] as const) {
+    const value = options[name]
+    if (value === undefined || (typeof value === 'string' && value !== '')) continue
+    throw new UserError(`the ${name} of startCluster must be a path, not '${String(value)}'`)
   }
   checkCount('port of startCluster', port, PORT_MAX - NODE_PORT_STEP * (nodes - 1))
   if (!Array.isArray(topics)) throw new UserError('topics of startCluster must be an array')

@@ -7,6 +7,7 @@ import { createTopics } from '../kafka/api/19-create-topics.ts'
 import { alterUserScramCredentials } from '../kafka/api/51-alter-user-scram-credentials.ts'
 import { upsertionsOf } from '../libraries/client/admin/users.ts'
 import type { Node } from '../node/node.ts'
+import type { Declared } from './declared.ts'
 import type { TestClusterOptions, TestTopic } from './options.ts'
 import type { Pump } from './pump.ts'
 
@@ -19,6 +20,7 @@ export async function provision(
   nodes: readonly Node[],
   { topics = [], users = {} }: TestClusterOptions,
   { clock, pump }: { readonly clock: Clock; readonly pump: Pump },
+  declared?: Declared,
 ): Promise<void> {
   const { member, settings, quorum } = nodes[0]!
   const untilAll = async (holds: (node: Node) => boolean) => {
@@ -28,7 +30,7 @@ export async function provision(
   if (settings.optionalText('sasl.first.users')) {
     await untilAll((node) => node.quorum.image.users.size > 0)
   }
-  for (const [name, password] of Object.entries(users)) {
+  const createUser = async (name: string, password: string) => {
     const upsertions = await pump.waitFor(upsertionsOf(realRandom, name, password))
     const request = { deletions: [], upsertions }
     const { results } = await member.client.ask(alterUserScramCredentials, request)
@@ -36,6 +38,10 @@ export async function provision(
       if (errorCode !== NONE) throw new UserError(`cannot create user '${name}': ${errorMessage}`)
     }
   }
+  for (const [name, password] of Object.entries(users)) await createUser(name, password)
+  await declared?.apply(nodes[0]!, clock, async (name) => {
+    if (!Object.hasOwn(users, name)) await createUser(name, name)
+  })
   if (topics.length > 0) {
     const wanted = topics.map((one) => creatable(typeof one === 'string' ? { name: one } : one))
     const request = { topics: wanted, timeoutMs: TIMEOUT_MS, validateOnly: false }

@@ -13,6 +13,7 @@ describe('a program whose configFile gets a new password', () => {
     await using cluster = await startCluster({
       nodes: 1,
       users,
+      settings: { 'super.users': 'User:admin;User:app' },
       topics: ['notes'],
     })
     using directory = mkdtempDisposableSync(join(tmpdir(), 'odradek-password-'))

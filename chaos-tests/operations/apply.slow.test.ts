@@ -4,8 +4,10 @@ import { execFile } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import { PROGRAM } from '../../base/testing/program.ts'
 import { until } from '../../base/testing/until.ts'
+import { freeDevPort } from '../../cli/dev/testing/free-port.ts'
 import { type Client, connect, json, string, topic } from '../../libraries/client/client.ts'
 import { queue } from '../../libraries/queue/queue.ts'
 import { app } from '../../libraries/streams/app.ts'
@@ -91,10 +93,76 @@ describe('operations/apply', function () {
     await until('the failed job is a dead letter', async () => {
       return (await root.admin.listOffsets('shop.mails.dlq')).some(({ latest }) => latest > 0)
     })
+    await added.add('later', { id: 'one', delay: '1h' })
+    await added.cancel('one')
+    for await (const _ of ann.read(orders, { until: 'latest' }));
+    const more = `users:
+      viewer: { grants: [inspect: shop.mails] }
+      operator: { grants: [operate: shop.mails] }
+      writer: { grants: [{ produce: shop.orders, transactions: [sales] }] }`
+    assert.equal((await apply(more, '--yes')).code, 0)
+    await using writer = await connect(as('writer'))
+    await writer
+      .transactional('sales')
+      .transaction((one) => one.send(orders, { key: 'b', value: 'tea' }))
+    await using viewer = queue('shop.mails', string, as('viewer'))
+    assert.equal((await viewer.counts()).failed, 1)
+    assert.equal((await viewer.deadLetters()).length, 1)
+    await using operator = queue('shop.mails', string, as('operator'))
+    await operator.pause()
+    assert.equal((await operator.replay()).replayed, 1)
+    await operator.resume()
     const denials = () => cluster.nodes[0]!.log().filter((line) => line.includes('access_denied'))
     assert.deepEqual(denials(), [])
     await assert.rejects(ann.send(orders, { key: 'a', value: 'x' }), /AUTHORIZATION/)
     assert.equal(denials().length, 1)
+  })
+
+  it('moves a replica to another log directory, and shows its tiers', async () => {
+    const settings = { 'log.dirs': '/a,/b' }
+    const topics = [{ name: 'moved', partitions: 1, configs: { 'remote.storage.enable': true } }]
+    await using nodes = await startCluster({ nodes: 1, settings, topics, tiered: true })
+    const run = (line: string) =>
+      promisify(execFile)(process.execPath, [PROGRAM, ...line.split(' '), '-b', nodes.bootstrap])
+    const move = (path: string) => run(`partition move moved:0 1 --log-dir ${path} --wait`)
+    await assert.rejects(move('/c'), { stderr: /has \/a, \/b/ })
+    await move('/a')
+    assert.match((await move('/b')).stderr, /from \/a to \/b.*is in \/b/s)
+    const described = await run('topic describe moved')
+    assert.match(described.stdout, /FIRST LOCAL +LAST TIERED\n0 +1 +1 +1 +0 +-\n/)
+  })
+
+  it('gives a test cluster the file, and enforces its grants', async () => {
+    const file = join(cwd, 'three.yaml')
+    writeFileSync(file, FILE.replace('{ partitions: 6 }', '{ partitions: 6, replicas: 3 }'))
+    await using nodes = await startCluster({ nodes: 2, file, users: { ann: 'own', root: 'r' } })
+    const login = (user: string, password = user) =>
+      connect({ brokers: nodes.brokers, sasl: { user, password }, ...quiet })
+    await using checkout = await login('checkout')
+    await checkout.send(orders, { key: 'a', value: 'tea' })
+    await assert.rejects(checkout.admin.createTopics(['other']), /AUTHORIZATION/)
+    await using ann = await login('ann', 'own')
+    assert.equal((await ann.admin.describeTopic(orders)).partitions.length, 6)
+    await assert.rejects(ann.send(orders, { key: 'a', value: 'x' }), /AUTHORIZATION/)
+    await using admin = await login('root', 'r')
+    await admin.admin.createTopics(['other'])
+    writeFileSync(file, FILE.replace('cleanup.policy', 'cleanup.polcy'))
+    await assert.rejects(startCluster({ nodes: 1, file }), /three\.yaml.*cleanup\.polcy/)
+  })
+
+  it('gives a development cluster the file, and a user of that finds the registry', async () => {
+    writeFileSync(join(cwd, 'dev.yaml'), FILE)
+    const dev = `dev --nodes 1 --secure --port ${await freeDevPort(1)} --file dev.yaml --`
+    writeFileSync(join(cwd, 'order.avsc'), '"string"')
+    // The registry is on none of the default ports, and the user has no ACL on the cluster.
+    const command = [
+      ...['env', '-u', 'SCHEMA_REGISTRY_URL', process.execPath, PROGRAM],
+      ...['schema', 'register', 'shop.orders-value', 'order.avsc'],
+      ...['--command-config', '.odradek/security/users/checkout/client.properties'],
+    ]
+    const words = [PROGRAM, ...dev.split(' '), ...command]
+    const { stdout } = await promisify(execFile)(process.execPath, words, { cwd })
+    assert.match(stdout, /^[^\n]*is registered[^\n]*\n$/)
   })
 
   it('exports a file that changes nothing', async () => {
@@ -120,7 +188,12 @@ describe('operations/apply', function () {
     assert.match((await odradek('cluster alter -c log.retention.ms=1d')).err, /add --yes/)
     assert.equal((await odradek('cluster alter -c log.retention.ms=60d')).code, 0)
     assert.match((await odradek('cluster settings')).out, /log\.retention\.ms +5184000000/)
-    assert.match((await odradek('topic truncate shop.orders --yes')).err, /up to 1 record/)
+    assert.match((await odradek('topic truncate shop.orders --yes')).err, /up to \d records/)
+    await odradek('cluster alter --client-metrics all -c metrics=* interval.ms=30000')
+    assert.match(
+      (await odradek('cluster settings --client-metrics all')).out,
+      /interval\.ms +30000/,
+    )
     const offsets = await root.admin.listOffsets(orders)
     assert.ok(offsets.every(({ earliest, latest }) => earliest === latest))
   })

@@ -2,22 +2,24 @@
 import { readFileSync } from 'node:fs'
 import { type Command, Option } from 'commander'
 import { UserError } from '../../base/errors.ts'
+import { realRandom } from '../../base/real/random.ts'
 import { decodeText } from '../../base/text.ts'
 import { counted } from '../../base/units.ts'
+import type { ClusterFile } from '../../kafka/cluster-file/cluster-file.ts'
+import { execute, validate } from '../../kafka/cluster-file/execute.ts'
+import { fileOf } from '../../kafka/cluster-file/export.ts'
+import { parseClusterFile } from '../../kafka/cluster-file/parse.ts'
+import { changeCount, planOf } from '../../kafka/cluster-file/plan.ts'
+import { readState } from '../../kafka/cluster-file/state.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
+import { setPassword } from '../../libraries/client/admin/users.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { OPEN_WARNING } from '../commands/security/user.ts'
 import { ask } from '../confirm.ts'
 import { type Format, isText, print, printResult, printStatus, yamlOf } from '../output.ts'
 import { onFile } from '../private-files.ts'
-import type { ClusterFile } from './cluster-file.ts'
-import { execute, validate } from './execute.ts'
-import { fileOf } from './export.ts'
-import { parseClusterFile } from './parse.ts'
-import { changeCount, planOf } from './plan.ts'
 import { deletionsOf, otherLines, planLines } from './plan-text.ts'
-import { readState } from './state.ts'
 import { clientFileOf, issuePassword, librdkafkaSettings } from './user-files.ts'
 
 interface ApplyOptions extends SharedOptions {
@@ -70,12 +72,22 @@ async function run(path: string | undefined, options: ApplyOptions): Promise<voi
       printResult(file, format, yamlOf(file).trimEnd())
     })
   }
-  const bytes = onFile(path, () => readFileSync(path))
-  const file = parseClusterFile(decodeText(bytes, path), path)
+  const file = readClusterFile(path)
   return withCluster(options, (cluster, format) => apply(cluster, format, file, options))
 }
 
-async function apply(cluster: Cluster, format: Format, file: ClusterFile, options: ApplyOptions) {
+export function readClusterFile(path: string): ClusterFile {
+  const bytes = onFile(path, () => readFileSync(path))
+  return parseClusterFile(decodeText(bytes, path), path)
+}
+
+/** Without a `format`, it prints no plan, and nothing on standard output. */
+export async function apply(
+  cluster: Cluster,
+  format: Format | undefined,
+  file: ClusterFile,
+  options: ApplyOptions,
+): Promise<void> {
   const requests = remoteRequests(cluster)
   const { login, bootstrap } = cluster.options
   const self = login?.mechanism === 'OAUTHBEARER' || login?.isToken ? undefined : login?.user
@@ -89,9 +101,11 @@ async function apply(cluster: Cluster, format: Format, file: ClusterFile, option
   const deletions = await deletionsOf(cluster, plan, state)
   const count = changeCount(plan)
   const [changes, others] = [planLines(plan), otherLines(plan)]
-  if (isText(format)) for (const line of changes) print(line)
-  else printResult({ changes, deletions, others }, format, '')
-  for (const line of others) printStatus(`not in the file: ${line}`)
+  if (format !== undefined) {
+    if (isText(format)) for (const line of changes) print(line)
+    else printResult({ changes, deletions, others }, format, '')
+    for (const line of others) printStatus(`not in the file: ${line}`)
+  }
   for (const line of deletions) printStatus(`warning: ${line}`)
   if (state.acls === undefined && plan.newUsers.length > 0) printStatus(OPEN_WARNING)
   if (count === 0) return printStatus('the cluster matches the file')
@@ -105,7 +119,7 @@ async function apply(cluster: Cluster, format: Format, file: ClusterFile, option
   await execute(requests, plan, (user) => {
     const password = issuePassword(options.dir, user, bootstrap, options.commandConfig)
     printStatus(`the password of ${user} is in ${clientFileOf(options.dir, user)}`)
-    return password
+    return setPassword(requests, realRandom, user, password)
   })
   // The brokers learn of the changes a moment after the controller has made them.
   const deadlineMs = cluster.clock.monotonicMs() + requests.timeoutMs

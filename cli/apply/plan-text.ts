@@ -1,10 +1,10 @@
 /** Describes a plan, and what it would delete. */
 import { type Acl, aclWords, WILDCARD } from '../../base/security/acls.ts'
+import type { Changes, Plan } from '../../kafka/cluster-file/plan.ts'
+import type { ClusterState } from '../../kafka/cluster-file/state.ts'
 import { JOB_SWITCHES } from '../../kafka/config/topic-log-config.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { clusterDeletionBy, deletionBy } from '../commands/topics/deletion-preview.ts'
-import type { Changes, Plan } from './plan.ts'
-import type { ClusterState } from './state.ts'
 
 function changesText(changes: Readonly<Record<string, string | number | null>>): string {
   return Object.entries(changes)

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 import { type Acl, aclKey, aclWords } from '../../base/security/acls.ts'
+import { fileOf } from '../../kafka/cluster-file/export.ts'
+import { aclsOfGrant, type Grant } from '../../kafka/cluster-file/grants.ts'
+import { parseClusterFile } from '../../kafka/cluster-file/parse.ts'
+import { changeCount, planOf } from '../../kafka/cluster-file/plan.ts'
+import type { ClusterState } from '../../kafka/cluster-file/state.ts'
 import { yamlOf } from '../output.ts'
-import { fileOf } from './export.ts'
-import { aclsOfGrant, type Grant } from './grants.ts'
-import { parseClusterFile } from './parse.ts'
-import { changeCount, planOf } from './plan.ts'
-import type { ClusterState } from './state.ts'
 
 const EMPTY: ClusterState = {
   settings: {},

@@ -49,6 +49,8 @@ interface DevOptions {
   readonly secure?: boolean
   readonly insecure?: boolean
   readonly tiered?: boolean
+  readonly file?: string
+  readonly allowDeletion?: boolean
 }
 
 const READY_TIMEOUT_MS = 60_000
@@ -87,6 +89,8 @@ export function addDevCommand(program: Command): void {
       ).conflicts('secure'),
     )
     .option('--tiered', 'Enable tiered storage, with a directory as the object store')
+    .option('--file <path>', 'Cluster file to apply, as `odradek apply` does')
+    .option('--allow-deletion', 'Confirm changes of --file that delete records')
     .action(dev)
 }
 
@@ -103,6 +107,9 @@ async function dev(words: readonly string[], options: DevOptions): Promise<void>
     const choice = 'add --secure to require TLS and a password, or --insecure to admit anyone'
     throw new UserError(`--advertised-host opens the cluster to other machines; ${choice}`, 2)
   }
+  const { file, allowDeletion = false } = options
+  const applyFile =
+    file === undefined ? file : (await import('./dev-file.ts')).prepareFile(file, allowDeletion)
   const shutdown = new DevShutdown()
   const root = options.ephemeral === true ? temporaryRoot() : options.data
   const plans = await planCluster(root, count, options)
@@ -116,7 +123,7 @@ async function dev(words: readonly string[], options: DevOptions): Promise<void>
   shutdown.cluster = cluster
   if (shutdown.signal !== undefined) void cluster.stop()
   try {
-    process.exitCode = await run(cluster, words, shutdown)
+    process.exitCode = await run(cluster, words, shutdown, async () => applyFile?.(plans))
   } finally {
     shutdown.kill()
     await Promise.all(cluster.nodes.map((node) => node.gone))
@@ -214,6 +221,7 @@ async function run(
   cluster: DevCluster,
   words: readonly string[],
   shutdown: DevShutdown,
+  provision: () => Promise<void>,
 ): Promise<number> {
   const { nodes } = cluster
   const ready = await Promise.race([
@@ -233,6 +241,16 @@ async function run(
     if (cluster.isStopping) stopCode = Math.max(stopCode, code)
     else printStatus(`node ${plan.id} exited (${how}); restart it with: ${startCommand}`)
   })
+  try {
+    if (!cluster.isStopping) await provision()
+  } catch (error) {
+    // After Ctrl-C, the error only says that the nodes have gone.
+    if (!cluster.isStopping) {
+      await cluster.stop()
+      await ended
+      throw error
+    }
+  }
   if (words.length === 0) {
     if (isReady) printTable(nodes, first.controller)
     await ended

@@ -4,10 +4,10 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { UserError } from '../../base/errors.ts'
 import { decodeText } from '../../base/text.ts'
-import { plainValue } from '../../http/cluster/setting-units.ts'
 import { loadSettings, type Profile } from '../../kafka/config/load.ts'
 import { shownName } from '../../kafka/config/secrets.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
+import { plainValue } from '../../libraries/client/options/setting-units.ts'
 
 /** Everything that a node's process is started with, and that determines its settings. */
 export interface Launch {

@@ -4,12 +4,12 @@ import { UserError } from '../../base/errors.ts'
 import { counted } from '../../base/units.ts'
 import { effectiveValue, topicSetting } from '../../kafka/config/topic-log-config.ts'
 import { overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
+import { plainValue } from '../../libraries/client/options/setting-units.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
 import { invalidRequest } from '../server/errors.ts'
 import { lookUpOffsets } from './admin-requests.ts'
 import { sumOf } from './lists.ts'
 import { logSizes } from './log-sizes.ts'
-import { plainValue } from './setting-units.ts'
 import type { UserCluster } from './user-cluster.ts'
 
 export type Settings = RequestOf<'configureTopic'>['settings']

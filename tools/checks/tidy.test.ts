@@ -201,7 +201,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   '@exodus/bytes': ['base/text.ts'],
   'dot-properties': ['base/properties.ts'],
   'csv-parse': ['cli/records/csv-lines.ts'],
-  yaml: ['cli/apply/parse.ts', 'cli/output.ts', 'cli/output.test.ts'],
+  yaml: ['kafka/cluster-file/parse.ts', 'cli/output.ts', 'cli/output.test.ts'],
   nanotar: ['cli/commands/support/debug.ts'],
   'fast-check': ['.test.ts', 'tools/test/', 'testing/', 'chaos-tests/streams/compared/'],
   valibot: ['.test.ts', '.suite.ts'],
@@ -259,6 +259,7 @@ const GRAPH: Readonly<Record<string, string>> = {
   'kafka/metadata': 'base wire security raft log tier kafka config',
   'kafka/coordinator': 'base wire log kafka',
   'kafka/registry': 'base wire schemas kafka coordinator',
+  'kafka/cluster-file': 'base wire security client schemas config',
   node:
     'base wire security proto raft log tier ' +
     'replication client kafka config metadata coordinator registry',
@@ -266,10 +267,10 @@ const GRAPH: Readonly<Record<string, string>> = {
     'base wire security proto log tier replication ' +
     'client schemas kafka config metadata coordinator registry node',
   'http/console': 'base wire http',
-  testing: 'base wire security proto client kafka config metadata registry node http',
+  testing: 'base wire security proto client kafka config metadata registry cluster-file node http',
   cli:
     'base wire security proto tier client schemas kafka config metadata registry ' +
-    'node http testing',
+    'cluster-file node http testing',
   'tools/rig': 'base wire client',
 }
 

@@ -1,6 +1,6 @@
 /** The pages of docs/reference that are generated from the code. */
 
-import { CLUSTER_FILE_SCHEMA } from '../../cli/apply/cluster-file.ts'
+import { CLUSTER_FILE_SCHEMA } from '../../kafka/cluster-file/cluster-file.ts'
 import { commandsPage } from './commands-page.ts'
 import { configurationPage } from './configuration-page.ts'
 import { eventsPage } from './events-page.ts'

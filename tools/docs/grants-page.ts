@@ -1,5 +1,5 @@
 /** Generates docs/reference/grants.md from the table of purposes. */
-import { PURPOSE_NAMES, PURPOSES } from '../../cli/apply/grants.ts'
+import { PURPOSE_NAMES, PURPOSES } from '../../kafka/cluster-file/grants.ts'
 import { generatedFrom, table } from './markdown.ts'
 
 const KINDS = { required: 'required', same: 'default: NAME', list: 'a list' }
@@ -22,7 +22,7 @@ export function grantsPage(): string {
 
 This page lists the purposes that a grant in a [cluster file](../operate/cluster-file.md) can name,
 and the ACLs that each needs. A word in capitals stands for the value of that field, and a name that
-ends in \`*\` is a prefix. ${generatedFrom('cli/apply/grants.ts')}
+ends in \`*\` is a prefix. ${generatedFrom('kafka/cluster-file/grants.ts')}
 
 ${table(['Grant', 'Purpose', 'Further fields', 'ACLs'], rows)}
 `

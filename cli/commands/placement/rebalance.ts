@@ -6,7 +6,6 @@ import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import { counted } from '../../../base/units.ts'
 import type { RebalancePlan, RebalanceStatus } from '../../../base/wire/messages/rebalance.ts'
-import { parseSize } from '../../../http/cluster/setting-units.ts'
 import { planVoters } from '../../../kafka/metadata/placement/voters.ts'
 import {
   cancelRebalance,
@@ -18,6 +17,7 @@ import {
 } from '../../../libraries/client/admin/rebalance.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { parseSize } from '../../../libraries/client/options/setting-units.ts'
 import {
   EXIT,
   numberIn,

@@ -1,11 +1,11 @@
 /** odradek quota list|set|delete */
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
-import { plainValue } from '../../../http/cluster/setting-units.ts'
 import { alterQuotas, listQuotas } from '../../../libraries/client/admin/quotas.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { QuotaEntity } from '../../../libraries/client/admin/types.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { plainValue } from '../../../libraries/client/options/setting-units.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { type Format, printRows, printStatus } from '../../output.ts'
 

@@ -1,6 +1,6 @@
 /** Reads the `--config` option of the commands for topics, groups and backups. */
 import { UserError } from '../../../base/errors.ts'
-import { plainValue } from '../../../http/cluster/setting-units.ts'
+import { plainValue } from '../../../libraries/client/options/setting-units.ts'
 import { EXIT } from '../../client/session.ts'
 
 export function splitSetting(text: string): readonly [name: string, value: string] {

@@ -60,6 +60,28 @@ export const PURPOSES = {
       ['topic', 'dlq.NAME', 'create', 'write', 'describeConfigs'],
     ],
   },
+  inspect: {
+    description: 'Count the jobs of a queue, and list its dead letters',
+    fields: { group: 'same' },
+    needs: [
+      ['topic', 'NAME', 'describe'],
+      ['group', 'GROUP', 'describe', 'describeConfigs'],
+      ['group', 'GROUP.replay.*', 'describe'],
+      ['topic', 'NAME.dlq', 'read'],
+      ['topic', 'dlq.NAME', 'read'],
+    ],
+  },
+  operate: {
+    description: 'Inspect and pause a queue, and replay or discard its dead letters',
+    fields: { group: 'same' },
+    needs: [
+      ['topic', 'NAME', 'read', 'write', 'describeConfigs'],
+      ['group', 'GROUP', 'describe', 'alterConfigs'],
+      ['group', 'GROUP.replay.*', 'read'],
+      ['topic', 'NAME.dlq', 'read', 'describeConfigs'],
+      ['topic', 'dlq.NAME', 'read', 'describeConfigs'],
+    ],
+  },
   stream: {
     description: 'Run the stream application of this name',
     fields: { reads: 'list', writes: 'list' },

@@ -10,8 +10,8 @@ import {
   RESOURCES,
 } from '../../base/security/acls.ts'
 import { Authorizer, ROLE } from '../../base/security/authorizer.ts'
-import { QUEUE_ENABLE } from '../../kafka/config/topic-log-config.ts'
 import type { QuotaChanges, QuotaEntity } from '../../libraries/client/admin/types.ts'
+import { QUEUE_ENABLE } from '../config/topic-log-config.ts'
 import type { ClusterFile, TopicEntry, UserEntry, Values } from './cluster-file.ts'
 import { aclsOfGrant, membership } from './grants.ts'
 import { type ClusterState, quotaKey } from './state.ts'

@@ -1,11 +1,10 @@
 /** Validates a plan with the cluster, and carries it out. Each step can be repeated. */
-import { realRandom } from '../../base/real/random.ts'
 import { addAcls, removeAcls } from '../../libraries/client/admin/acls.ts'
 import { alterManyConfigs } from '../../libraries/client/admin/configs.ts'
 import { alterQuotas } from '../../libraries/client/admin/quotas.ts'
 import type { AdminRequests } from '../../libraries/client/admin/requests.ts'
 import { createManyTopics, growTopic } from '../../libraries/client/admin/topics.ts'
-import { deleteUser, setPassword } from '../../libraries/client/admin/users.ts'
+import { deleteUser } from '../../libraries/client/admin/users.ts'
 import type { Plan } from './plan.ts'
 
 const TOPICS_PER_REQUEST = 100
@@ -43,17 +42,16 @@ export const validate = (requests: AdminRequests, plan: Plan): Promise<void> =>
   alter(requests, plan, true)
 
 /**
- * `issuePassword` saves a new user's password before the cluster has it. ACLs are added before any
- * is removed, so that a running client never lacks one that both versions of the file grant.
+ * ACLs are added before any is removed, so that a running client never lacks one that both versions
+ * of the file grant.
  */
 export async function execute(
   requests: AdminRequests,
   plan: Plan,
-  issuePassword: (user: string) => string,
+  createUser: (user: string) => Promise<void>,
 ): Promise<void> {
   await alter(requests, plan, false)
-  for (const user of plan.newUsers)
-    await setPassword(requests, realRandom, user, issuePassword(user))
+  for (const user of plan.newUsers) await createUser(user)
   // A denial comes first, so that no allowance ever applies without it.
   const newAcls = plan.newAcls.toSorted((one, other) => one.permissionType - other.permissionType)
   for (const chunk of chunksOf(newAcls, ACLS_PER_REQUEST)) await addAcls(requests, chunk)

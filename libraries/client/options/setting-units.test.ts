@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { plainValue } from './setting-units.ts'
 
-describe('http/cluster/setting-units', () => {
+describe('client/options/setting-units', () => {
   it('takes every spelling of a size, for sizes and for rates', () => {
     for (const name of ['retention.bytes', 'producer_byte_rate', 'log.scrub.bytes.per.second']) {
       assert.equal(plainValue(name, '500B'), '500')

@@ -1,6 +1,6 @@
 /** Converts settings that a person has typed with a unit to the plain numbers of the protocol. */
-import { UserError } from '../../base/errors.ts'
-import { durationMs } from '../../libraries/client/options/duration.ts'
+import { UserError } from '../../../base/errors.ts'
+import { durationMs } from './duration.ts'
 
 const SIZE = /^(\d+(?:\.\d+)?) ?(?:([kmgt])(i)?)?b?$/i
 const SIZE_SETTING = /\.bytes(\.per\.second)?$|_byte_rate$/

@@ -126,3 +126,20 @@ export const CLUSTER_FILE_SCHEMA = {
   }),
   definitions: { topic: TOPIC, grant: GRANT },
 }
+
+/** Adapts a production cluster's file to a local cluster, which may have fewer brokers. */
+export function fitted(file: ClusterFile, brokers: number): ClusterFile {
+  const fit = (entries: ClusterFile['topics'] = {}) =>
+    Object.fromEntries(
+      Object.entries(entries).map(([name, entry]) => {
+        return [name, (entry.replicas ?? 0) > brokers ? { ...entry, replicas: brokers } : entry]
+      }),
+    )
+  const { 'default.replication.factor': replicas, ...others } = file.settings ?? {}
+  return {
+    ...file,
+    ...(Number(replicas) > brokers && { settings: others }),
+    topics: fit(file.topics),
+    queues: fit(file.queues),
+  }
+}

@@ -1,7 +1,7 @@
 /** Describes a running cluster as a cluster file. */
 import { type Acl, aclKey, aclWords, WILDCARD } from '../../base/security/acls.ts'
 import { ROLE } from '../../base/security/authorizer.ts'
-import { QUEUE_ENABLE } from '../../kafka/config/topic-log-config.ts'
+import { QUEUE_ENABLE } from '../config/topic-log-config.ts'
 import type { ClusterFile, TopicEntry, UserEntry } from './cluster-file.ts'
 import { membership, type PlainGrant } from './grants.ts'
 import type { ClusterState } from './state.ts'

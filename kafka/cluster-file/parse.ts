@@ -4,14 +4,15 @@ import { UserError } from '../../base/errors.ts'
 import { ownRequire } from '../../base/real/modules.ts'
 import { isAclHost } from '../../base/security/acls.ts'
 import { topicNameFault } from '../../base/wire/topic-names.ts'
-import { plainValue } from '../../http/cluster/setting-units.ts'
-import { isSecretSetting } from '../../kafka/config/secrets.ts'
+import { plainValue } from '../../libraries/client/options/setting-units.ts'
 import { JsonSchema } from '../../libraries/schemas/json/load.ts'
 import type { Step } from '../../libraries/schemas/json/validate.ts'
-import { EXIT } from '../client/session.ts'
+import { isSecretSetting } from '../config/secrets.ts'
 import { CLUSTER_FILE_SCHEMA, type ClusterFile, type TopicEntry } from './cluster-file.ts'
 import type { PlainGrant } from './grants.ts'
 import { quotaKey } from './state.ts'
+
+const EXIT_USAGE = 2
 
 type Fail = (path: readonly Step[], problem: string) => never
 
@@ -24,7 +25,7 @@ export function parseClusterFile(text: string, source: string): ClusterFile {
   const document = yaml.parseDocument(text, { ...options, prettyErrors: false, merge: true })
   const failAt = (position: number, problem: string): never => {
     const { line } = lineCounter.linePos(position)
-    throw new UserError(`${source}, line ${line}: ${problem}`, EXIT.usage)
+    throw new UserError(`${source}, line ${line}: ${problem}`, EXIT_USAGE)
   }
   for (const { pos, message } of document.errors) failAt(pos[0], message)
   yaml.visit(document, {
