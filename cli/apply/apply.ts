@@ -5,6 +5,7 @@ import { UserError } from '../../base/errors.ts'
 import { realRandom } from '../../base/real/random.ts'
 import { decodeText } from '../../base/text.ts'
 import { counted } from '../../base/units.ts'
+import { queueJobs } from '../../base/wire/messages/1000-queue-jobs.ts'
 import type { ClusterFile } from '../../kafka/cluster-file/cluster-file.ts'
 import { execute, validate } from '../../kafka/cluster-file/execute.ts'
 import { fileOf } from '../../kafka/cluster-file/export.ts'
@@ -91,10 +92,11 @@ export async function apply(
   const requests = remoteRequests(cluster)
   const { login, bootstrap } = cluster.options
   const self = login?.mechanism === 'OAUTHBEARER' || login?.isToken ? undefined : login?.user
+  const isKafka = !(await cluster.any()).knows(queueJobs.key)
   const look = async () => {
     // Pruning concerns every user and ACL, even if the file names none.
     const state = await readState(requests, options.prune ? { users: {}, ...file } : file)
-    return { state, plan: planOf(file, state, { prune: options.prune, self }) }
+    return { state, plan: planOf(file, state, { prune: options.prune, self, isKafka }) }
   }
   const { state, plan } = await look()
   await validate(requests, plan)

@@ -49,6 +49,11 @@ describe('cli/apply: the file and its plan', () => {
     assert.deepEqual(Object.values(parse(text).settings!), ['604800000', '9223372036854775807'])
   })
 
+  it('gives a queue on Kafka no setting that only Odradek has', () => {
+    const { newTopics } = planOf(parse('queues: { q: {} }'), EMPTY, { self: 'me', isKafka: true })
+    assert.deepEqual(newTopics, [{ name: 'q', settings: { 'cleanup.policy': 'delete' } }])
+  })
+
   it('derives prefixes from prefixes', () => {
     const names = (grant: Grant) => [
       ...new Set(

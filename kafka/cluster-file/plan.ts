@@ -35,6 +35,8 @@ export interface Plan {
 
 export interface PlanOptions {
   readonly prune?: boolean | undefined
+  /** Whether the brokers lack `queue.enable`, so that a queue is an ordinary topic. */
+  readonly isKafka?: boolean
   /** The user who runs the command, unless a certificate or a token names it. */
   readonly self: string | undefined
 }
@@ -56,7 +58,7 @@ export function planOf(file: ClusterFile, state: ClusterState, options: PlanOpti
   const kept = minIsr === undefined ? {} : { [MIN_ISR]: minIsr }
   return {
     settings: file.settings ? changesOf(state.settings, { ...kept, ...file.settings }) : {},
-    ...topicsPlanOf(file, state),
+    ...topicsPlanOf(file, state, options),
     quotas: quotasPlanOf(file, state),
     ...accessPlanOf(file, state, options),
   }
@@ -77,11 +79,13 @@ function changesOf(present: Values, wanted: Values): Changes {
   return Object.fromEntries([...set, ...removed.map((name) => [name, null])])
 }
 
-function topicsPlanOf({ topics = {}, queues = {} }: ClusterFile, state: ClusterState) {
+function topicsPlanOf(file: ClusterFile, state: ClusterState, { isKafka }: PlanOptions) {
+  const { topics = {}, queues = {} } = file
+  const marks = isKafka ? { 'cleanup.policy': 'delete' } : { [QUEUE_ENABLE]: 'true' }
   const declared = [
     ...Object.entries(topics).map(([name, entry]) => ({ name, ...entry })),
     ...Object.entries(queues).map(([name, entry]) => {
-      return { name, ...entry, settings: { ...entry.settings, [QUEUE_ENABLE]: 'true' } }
+      return { name, ...entry, settings: { ...entry.settings, ...marks } }
     }),
   ]
   const alteredTopics: Plan['alteredTopics'][number][] = []
