@@ -5,13 +5,13 @@ import { UserError } from '../../base/errors.ts'
 import { realRandom } from '../../base/real/random.ts'
 import { decodeText } from '../../base/text.ts'
 import { counted } from '../../base/units.ts'
-import { queueJobs } from '../../base/wire/messages/1000-queue-jobs.ts'
 import type { ClusterFile } from '../../kafka/cluster-file/cluster-file.ts'
 import { execute, validate } from '../../kafka/cluster-file/execute.ts'
 import { fileOf } from '../../kafka/cluster-file/export.ts'
 import { parseClusterFile } from '../../kafka/cluster-file/parse.ts'
 import { changeCount, planOf } from '../../kafka/cluster-file/plan.ts'
 import { readState } from '../../kafka/cluster-file/state.ts'
+import { knowsQueues } from '../../libraries/client/admin/queue-settings.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { setPassword } from '../../libraries/client/admin/users.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
@@ -92,7 +92,7 @@ export async function apply(
   const requests = remoteRequests(cluster)
   const { login, bootstrap } = cluster.options
   const self = login?.mechanism === 'OAUTHBEARER' || login?.isToken ? undefined : login?.user
-  const isKafka = !(await cluster.any()).knows(queueJobs.key)
+  const isKafka = !(await knowsQueues(cluster))
   const look = async () => {
     // Pruning concerns every user and ACL, even if the file names none.
     const state = await readState(requests, options.prune ? { users: {}, ...file } : file)

@@ -14,7 +14,6 @@ import {
 } from '../../base/wire/errors.ts'
 import { metadata } from '../../base/wire/messages/03-metadata.ts'
 import { shareFetch } from '../../base/wire/messages/78-share-fetch.ts'
-import { queueJobs } from '../../base/wire/messages/1000-queue-jobs.ts'
 import { SHARE_TOPICS, topicOverridesOf } from '../../base/wire/queue/share-topics.ts'
 import * as configs from '../client/admin/configs.ts'
 import {
@@ -24,6 +23,7 @@ import {
   deadLetterNamesOf,
   declareQueue,
   featureLevelOf,
+  knowsQueues,
   type QueueSettings,
   readQueueSettings,
   sharingOf,
@@ -122,8 +122,7 @@ const MAY_WRITE = 1 << 4
 export async function prepareQueue(cluster: Cluster, name: string, partitions: number) {
   // Compaction, if it is the broker's default, would delete jobs that have the same key.
   const configs = { 'cleanup.policy': 'delete' }
-  const isOdradek = (await cluster.any()).knows(queueJobs.key)
-  const marks = isOdradek && { 'queue.enable': 'true' }
+  const marks = (await knowsQueues(cluster)) && { 'queue.enable': 'true' }
   await prepareTopic(cluster, name, partitions, { ...configs, ...marks })
 }
 

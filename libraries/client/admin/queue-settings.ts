@@ -6,6 +6,7 @@
 import { GROUP_ID_NOT_FOUND } from '../../../base/wire/errors.ts'
 import { apiVersions } from '../../../base/wire/messages/18-api-versions.ts'
 import { describeConfigs } from '../../../base/wire/messages/32-describe-configs.ts'
+import { queueJobs } from '../../../base/wire/messages/1000-queue-jobs.ts'
 import {
   SHARE_TOPICS,
   shareTopicsOf,
@@ -105,6 +106,11 @@ export function brokerDefaultOf(requests: AdminRequests, group: string, name: st
     const [config] = succeeded(results[0], `group ${group}`).configs
     return config?.synonyms.find(({ source }) => source !== GROUP_SOURCE)?.value ?? undefined
   })
+}
+
+/** Whether the brokers know `queue.enable` and the other settings that Kafka lacks. */
+export async function knowsQueues(cluster: Cluster): Promise<boolean> {
+  return (await cluster.any()).knows(queueJobs.key)
 }
 
 /** Returns undefined if the cluster has not finalized the feature. */
