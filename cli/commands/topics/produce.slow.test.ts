@@ -71,7 +71,7 @@ describe('cli/commands/topics/produce and consume', () => {
   })
 
   it('sends no record if a comment hides the header that has --key-field', async () => {
-    const file = '# by ann,2026\nsku,count\ntea,1\n'
+    const file = '# by ann,today\nsku,count\ntea,1\n'
     const { code, err } = await run('produce commented -i csv --key-field sku', file)
     assert.equal(code, 1)
     assert.match(err, /line 2: .*sent 0 records/)
