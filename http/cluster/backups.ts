@@ -1,7 +1,12 @@
 /** Lists the cluster's backups, and starts one. */
 import { UserError } from '../../base/errors.ts'
 import { storeConfigOf } from '../../kafka/config/object-store.ts'
-import { HIDDEN_CAUSE, maySeeCause } from '../../kafka/metadata/tier/backup-failure.ts'
+import {
+  backupFailureOf,
+  HIDDEN_CAUSE,
+  INTERRUPTED,
+  maySeeCause,
+} from '../../kafka/metadata/tier/backup-failure.ts'
 import * as admin from '../../libraries/client/admin/backups.ts'
 import type { Task } from '../api/common.ts'
 import { expectPermission, HttpError } from '../server/errors.ts'
@@ -57,6 +62,9 @@ export const BACKUP_HANDLERS: Handlers = {
 export async function backupTask(cluster: UserCluster, jobId: string): Promise<Task> {
   try {
     const status = await admin.backupStatus(adminRequests(cluster), jobId)
+    if (status === null && backupFailureOf(cluster.image) === INTERRUPTED) {
+      return { state: 'failed', summary: `The backup did not complete. ${INTERRUPTED}.` }
+    }
     if (status === null) {
       const summary =
         'The controller no longer knows the backup. Unless it is in the list, start it again.'

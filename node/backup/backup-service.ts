@@ -10,11 +10,15 @@ import type {
   CreatedBackup,
 } from '../../base/wire/messages/backup-results.ts'
 import type { StartRequest } from '../../base/wire/messages/backups.ts'
-import { leaderOf, topicById } from '../../kafka/metadata/image/image.ts'
+import { leaderOf, type MetadataImage, topicById } from '../../kafka/metadata/image/image.ts'
 import { awaitsPromotion } from '../../kafka/metadata/image/mirror.ts'
-import { decodeRecord } from '../../kafka/metadata/image/records.ts'
+import { decodeRecord, type MetadataRecord } from '../../kafka/metadata/image/records.ts'
 import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
-import { backupFailureOf, backupFailureRecords } from '../../kafka/metadata/tier/backup-failure.ts'
+import {
+  backupFailureOf,
+  backupFailureRecords,
+  backupStartRecords,
+} from '../../kafka/metadata/tier/backup-failure.ts'
 import { canOpen } from '../../kafka/metadata/tier/restored-metadata.ts'
 import { isRestoring } from '../../kafka/metadata/tier/restores.ts'
 import { claimOf } from '../../kafka/metadata/tier/store-claim.ts'
@@ -206,6 +210,7 @@ export class BackupService {
     const { clock, logger, member } = this.#deps
     this.#runningSinceMs = clock.nowMs()
     try {
+      await this.#store(job, (image) => backupStartRecords(image, member.quorum.leaderEpoch))
       const backup = await createBackup(this.#deps, this.#owner, job, isFull)
       const { id: backupId, sizeBytes, uploadedBytes, warnings } = backup
       const complete = backup.isComplete ? backup : this.#newest?.complete
@@ -214,7 +219,7 @@ export class BackupService {
         throw failed(`Backup ${backupId} was stored, but is incomplete. ${warnings[0]}`)
       }
       this.#failedAtMs = undefined
-      await this.#storeFailure(null)
+      await this.#store(job, (image) => backupFailureRecords(image, null))
       logger.info('Created a backup', {
         event: 'backup.created',
         backupId,
@@ -230,19 +235,17 @@ export class BackupService {
       job.check()
       this.#failedAtMs = clock.monotonicMs()
       logger.error('Failed to create a backup', { event: 'backup.failed', error: message })
-      await this.#storeFailure(message)
+      await this.#store(job, (image) => backupFailureRecords(image, message))
       throw error
     } finally {
       this.#runningSinceMs = undefined
     }
   }
 
-  /** If this node has lost the quorum, the next backup records its own outcome. */
-  async #storeFailure(cause: string | null): Promise<void> {
-    const { controller, quorum } = this.#deps.member
-    if (backupFailureRecords(quorum.image, cause).length === 0) return
-    await controller
-      .decide(({ image }) => ({ records: backupFailureRecords(image, cause), result: undefined }))
+  /** If this node has lost the quorum, the backup counts as interrupted. */
+  async #store(job: Job, recordsOf: (image: MetadataImage) => MetadataRecord[]): Promise<void> {
+    await this.#deps.member.controller
+      .decide(({ image }) => ({ records: job.isWanted ? recordsOf(image) : [], result: undefined }))
       .catch(failureOf)
   }
 

@@ -46,6 +46,9 @@ import { TrafficComparison } from './samples/traffic.ts'
 
 export const HEALTH_KINDS: readonly string[] = [...FINDING_KINDS, ...WARNING_KINDS]
 
+/** The active controller reports these kinds for the whole cluster. */
+const CONTROLLER_KINDS = ['backup-failed', 'backup-overdue', 'isr-flapping']
+
 type SampledWorld = Pick<World, 'disk' | 'logger' | 'certificateEndsMs' | 'tlsFailures'>
 
 export class TrendMonitor {
@@ -98,7 +101,21 @@ export class TrendMonitor {
 
   /** The findings of the rules. Health findings are left out, because they are read afresh. */
   findings(): Guarded<Finding>[] {
-    return this.#findings.list().filter(({ kind }) => !HEALTH_KINDS.includes(kind))
+    if (!this.#isController) this.#findings.handOver(CONTROLLER_KINDS)
+    const sampled = this.#findings.list().filter(({ kind }) => !HEALTH_KINDS.includes(kind))
+    // A failed backup is in the metadata, so a new controller need not wait for its first sample.
+    const { durationMs = 0 } = sampled.find(({ kind }) => kind === 'backup-failed') ?? {}
+    return [
+      ...sampled.filter(({ kind }) => kind !== 'backup-failed'),
+      ...this.#backupFailures().map((one) => ({ ...one, durationMs })),
+    ]
+  }
+
+  /** Without a store, no later backup could clear the failure. */
+  #backupFailures(): Guarded<Finding>[] {
+    const { settings, quorum } = this.#node
+    if (!this.#isController || !storeConfigOf(settings)) return []
+    return [...backupFailed(settings.nodeId, quorum.image)]
   }
 
   /** The findings for this node's metrics. The controller adds those that the metadata shows. */
@@ -176,6 +193,7 @@ export class TrendMonitor {
       ...disks.flatMap(diskFilling),
       ...this.groups.findings(),
     ]
+    if (!this.#isController) this.#findings.handOver(CONTROLLER_KINDS)
     this.events.addFindings(this.#findings.update(all, atMs))
   }
 
@@ -210,9 +228,7 @@ export class TrendMonitor {
     yield* shareStateWritesFailing(nodeId, this.#shareFailures)
     this.#backupAges.add(atMs, (backups?.ageMs ?? Infinity) / (backups?.intervalMs ?? Number.NaN))
     yield* backupOverdue(nodeId, this.#backupAges)
-    // Without a store, no later backup could clear the failure.
-    if (this.#isController && storeConfigOf(settings))
-      yield* backupFailed(nodeId, this.#node.quorum.image)
+    yield* this.#backupFailures()
     // Every node keeps this history, so that it survives a change of the controller.
     const flapping = this.#departures.frequent(atMs)
     if (this.#isController) yield* flapping.map(isrFlapping)

@@ -12,13 +12,32 @@ const LENGTH_MAX = 1000
 export const HIDDEN_CAUSE =
   'The cause is shown only to a user who may describe all topics and transactional IDs'
 
-export const backupFailureOf = (image: MetadataImage): string | null =>
-  overridesOf(image, RESOURCE_TYPE, 'backup').get('failure') ?? null
+export const INTERRUPTED = 'The controller changed before the backup had finished'
 
-/** Null clears the failure. Returns no record if the metadata already says the same. */
-export function backupFailureRecords(image: MetadataImage, cause: string | null): MetadataRecord[] {
-  const value = cause?.slice(0, LENGTH_MAX) ?? null
-  return value === backupFailureOf(image) ? [] : [storeRecord('backup', 'failure', value)]
+/** A backup that an earlier controller has begun and not ended has failed, without any record. */
+export function backupFailureOf(image: MetadataImage): string | null {
+  const stored = overridesOf(image, RESOURCE_TYPE, 'backup')
+  const epoch = stored.get('runningEpoch')
+  if (epoch !== undefined && Number(epoch) < image.epoch) return INTERRUPTED
+  return stored.get('failure') ?? null
+}
+
+/** Marks a backup as running. An earlier failure stands until the backup has ended. */
+export const backupStartRecords = (image: MetadataImage, epoch: number): MetadataRecord[] =>
+  changesTo(image, { failure: backupFailureOf(image), runningEpoch: String(epoch) })
+
+/** Ends the running backup. Null clears the failure. */
+export const backupFailureRecords = (
+  image: MetadataImage,
+  cause: string | null,
+): MetadataRecord[] =>
+  changesTo(image, { failure: cause?.slice(0, LENGTH_MAX) ?? null, runningEpoch: null })
+
+function changesTo(image: MetadataImage, values: Record<string, string | null>): MetadataRecord[] {
+  const stored = overridesOf(image, RESOURCE_TYPE, 'backup')
+  return Object.entries(values)
+    .filter(([name, value]) => value !== (stored.get(name) ?? null))
+    .map(([name, value]) => storeRecord('backup', name, value))
 }
 
 /** The cause may name any topic or transactional ID, including one that no longer exists. */

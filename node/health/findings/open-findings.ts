@@ -46,6 +46,13 @@ export class OpenFindings {
     return { raised, cleared }
   }
 
+  /** Drops findings that another node now reports, without counting them as cleared. */
+  handOver(kinds: readonly string[]): void {
+    for (const [key, { finding }] of this.#open) {
+      if (kinds.includes(finding.kind)) this.#open.delete(key)
+    }
+  }
+
   /** The findings of the last sample. */
   current(): Guarded<Finding>[] {
     return [...this.#open.values()]
