@@ -43,6 +43,7 @@ export interface NodeView {
     | 'isSubscribedTo'
     | 'stats'
     | 'phase'
+    | 'pastRebalances'
     | 'share'
   >
   readonly transactions: Pick<TransactionCoordinator, 'unfinished' | 'phase'>

@@ -1,7 +1,7 @@
 /** Merges the events of all nodes into one timeline. */
 
 import { durationText, nameText } from '../../base/units.ts'
-import type { GroupSnapshot } from '../../kafka/coordinator/group/group-reads.ts'
+import type { RebalanceEntry } from '../../kafka/coordinator/group/rebalance-history.ts'
 import { detailsOf, visible } from '../../node/health/findings/visibility.ts'
 import { type Authorship, withAuthor } from '../../node/timeline/authors.ts'
 import type { EventLog, Step } from '../../node/timeline/event-log.ts'
@@ -36,12 +36,18 @@ export const timelineQuery = (log: EventLog): TimelineQuery => ({
         (field) => covers?.includes(field) || subject[field] === (request[field] ?? subject[field]),
       )
     let own = visible<TimelineEvent>([...log.own, ...log.admin], permissions).filter(isWanted)
+    let { sinceMs } = log
     if (!request.categories?.length || request.categories.includes('rebalance')) {
+      const { entries, droppedUntilMs } = node.groups.pastRebalances
+      const past = entries.filter(({ groupId }) => permissions.allows('describe', 'group', groupId))
+      own.push(...past.map((one) => rebalanceOf(one.groupId, one, 'unknown')).filter(isWanted))
+      sinceMs = Math.max(sinceMs, droppedUntilMs)
       await node.census.each(({ groupId }) => {
         if (groupId !== (request.group ?? groupId)) return
         const group =
           permissions.allows('describe', 'group', groupId) && node.groups.groupSnapshot(groupId)
-        if (group) own.push(...rebalancesOf(group).filter(isWanted))
+        const rebalances = group ? group.rebalances : []
+        own.push(...rebalances.map((one) => rebalanceOf(groupId, one)).filter(isWanted))
         if (own.length > 2 * (request.limit ?? LIMIT_DEFAULT)) own = newest(own, request).reverse()
       })
     }
@@ -52,7 +58,7 @@ export const timelineQuery = (log: EventLog): TimelineQuery => ({
       })),
       own: newest(own, request).reverse(),
       authorships: permissions.allows('describe', 'cluster') ? log.authorships : [],
-      sinceMs: log.sinceMs,
+      sinceMs,
     }
   },
 })
@@ -107,8 +113,14 @@ function newest(events: readonly TimelineEvent[], request: Request): TimelineEve
     .slice(0, limit + 1)
 }
 
-function rebalancesOf({ groupId: group, rebalances }: GroupSnapshot): TimelineEvent[] {
-  return rebalances.map(({ atMs, reason, memberId, clientId, clientReason, durationMs }) => ({
+/** `unfinished` stands for the duration of a rebalance whose end this node has not seen. */
+function rebalanceOf(
+  group: string,
+  entry: RebalanceEntry,
+  unfinished = 'in progress',
+): TimelineEvent {
+  const { atMs, reason, memberId, clientId, clientReason, durationMs } = entry
+  return {
     atMs,
     category: 'rebalance',
     event: 'group.rebalanced',
@@ -119,7 +131,7 @@ function rebalancesOf({ groupId: group, rebalances }: GroupSnapshot): TimelineEv
       Member: memberId,
       'Client ID': clientId,
       "Client's reason": clientReason,
-      Duration: durationMs === null ? 'in progress' : durationText(durationMs),
+      Duration: durationMs === null ? unfinished : durationText(durationMs),
     }),
-  }))
+  }
 }

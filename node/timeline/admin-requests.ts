@@ -4,7 +4,8 @@
  */
 import type { Clock } from '../../base/clock.ts'
 import { CONCURRENT_TRANSACTIONS, NONE } from '../../base/wire/errors.ts'
-import { isReplayGroup } from '../../base/wire/queue/replay-groups.ts'
+import { replaySourceOf } from '../../base/wire/queue/replay-groups.ts'
+import { ReplayProgress } from '../../base/wire/queue/replay-progress.ts'
 import type { Infer, Struct } from '../../base/wire/schema.ts'
 import { offsetCommit } from '../../kafka/api/08-offset-commit.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
@@ -37,6 +38,7 @@ import { AUTHOR_LABEL, type Authorship, authorOf } from './authors.ts'
 import {
   groupDeleted,
   hangingAborted,
+  lettersHandled,
   type Move,
   offsetsDeleted,
   offsetsReset,
@@ -49,6 +51,8 @@ import { condensed, type Occurrence } from './metadata-events.ts'
 const NAMES_MAX = 100
 /** The default client IDs of the console, of `odradek` commands and of Kafka's admin client. */
 const ADMIN_CLIENT = /^(odradek-console|odradek-cli|adminclient-\d+)$/
+
+const CONFIG_EVENTS = ['config.changed', 'queue.paused', 'queue.resumed']
 
 export interface AdminLog {
   addAdminEvents(events: readonly Occurrence[]): void
@@ -117,6 +121,9 @@ const topicNames = ({ topics }: { readonly topics: readonly { readonly name: str
 const resourceNames = (request: { readonly resources: readonly { resourceName: string }[] }) =>
   request.resources.map(({ resourceName }) => resourceName)
 
+const isFromAdmin = (request: { readonly isAdministrative: boolean }, context: HandlerContext) =>
+  request.isAdministrative || ADMIN_CLIENT.test(context.clientId ?? '')
+
 const keyOf = (topic: string, partition: number) => `${topic}/${partition}`
 
 /**
@@ -139,9 +146,22 @@ function watchCommit(request: Infer<typeof offsetCommit.request>, { node, contex
   const hasOffsetsOf = (name: string) =>
     [...committed, ...moves].some(({ topic }) => topic === name)
   const topicExists = (name: string) => node.quorum.image.topics.has(name)
-  if (isReplayGroup({ groupId, protocolType, hasOffsetsOf }, topicExists)) return undefined
+  const source = replaySourceOf({ groupId, protocolType, hasOffsetsOf }, topicExists)
+  if (source !== undefined) {
+    const marksMore = topics.some((asked) =>
+      asked.partitions.some(({ partitionIndex, committedOffset, committedMetadata: metadata }) => {
+        const name = nameOf(node, asked)
+        const old = committed.find((one) => one.topic === name && one.partition === partitionIndex)
+        const known = ReplayProgress.of(old && { ...old, committedOffset: old.offset })
+        const merged = known.union(ReplayProgress.of({ committedOffset, metadata }))
+        return JSON.stringify(merged.toCommit()) !== JSON.stringify(known.toCommit())
+      }),
+    )
+    if (!marksMore) return undefined
+    return (response: unknown) => (outcomeOf(response).hasFailed ? [] : [lettersHandled(source)])
+  }
   const isRewind = moves.some(({ from = -1, to }) => to < from)
-  if (!isRewind && !ADMIN_CLIENT.test(context.clientId ?? '')) return undefined
+  if (!isRewind && !isFromAdmin(request, context)) return undefined
   return (response: Infer<typeof offsetCommit.response>) => {
     const results = response.topics.map((one) => ({ ...one, topicName: nameOf(node, one) }))
     return offsetsReset(groupId, applied(moves, results))
@@ -149,9 +169,9 @@ function watchCommit(request: Infer<typeof offsetCommit.request>, { node, contex
 }
 
 /** Kafka has no request for an abort either: an administrative client fences the producer. */
-function watchFencing({ transactionalId }: Infer<typeof initProducerId.request>, deps: Deps) {
-  const { node, context } = deps
-  if (transactionalId === null || !ADMIN_CLIENT.test(context.clientId ?? '')) return undefined
+function watchFencing(request: Infer<typeof initProducerId.request>, { node, context }: Deps) {
+  const { transactionalId } = request
+  if (transactionalId === null || !isFromAdmin(request, context)) return undefined
   const isOpen = coordinatedTransactions(node.transactions, node.quorum.image).transactions.some(
     (one) => one.transactionalId === transactionalId && one.state === 'Ongoing',
   )
@@ -186,8 +206,8 @@ const WATCHERS = new Map<number, Watcher>([
   authored(electLeaders, ['partition.leader_changed'], ({ topicPartitions }) =>
     topicPartitions?.map(({ topic }) => topic),
   ),
-  authored(alterConfigs, ['config.changed'], resourceNames),
-  authored(incrementalAlterConfigs, ['config.changed'], resourceNames),
+  authored(alterConfigs, CONFIG_EVENTS, resourceNames),
+  authored(incrementalAlterConfigs, CONFIG_EVENTS, resourceNames),
   authored(createAcls, ['acl.created']),
   authored(deleteAcls, ['acl.deleted']),
   authored(alterUserScramCredentials, ['user.changed']),

@@ -29,7 +29,7 @@ export function authorOf({ principal, clientHost, clientId }: HandlerContext): s
 
 /** Names every candidate if the requests of several clients could have caused the event. */
 export function withAuthor(event: TimelineEvent, requests: readonly Authorship[]): TimelineEvent {
-  const name = event.subject.topic ?? event.subject.group
+  const name = event.subject.group ?? event.subject.topic
   const distanceMs = ({ fromMs, toMs }: Authorship) =>
     Math.max(0, fromMs - event.atMs, event.atMs - toMs)
   const near = requests.filter(

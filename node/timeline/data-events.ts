@@ -44,6 +44,15 @@ export function offsetsReset(group: string, moves: readonly Move[]): Occurrence[
 export const offsetsDeleted = (group: string, topic: string): Occurrence =>
   offsetsEvent('group.offsets_deleted', group, topic, 'deleted')
 
+export const LETTERS_HANDLED = 'queue.failed_jobs_handled'
+
+/** A replay and a discard store the same marks, so the broker cannot tell them apart. */
+export function lettersHandled({ group, topic }: { group: string; topic: string }): Occurrence {
+  const summary = `Failed jobs of ${topic} in group ${nameText(group)} were replayed or discarded`
+  const event = adminEvent(LETTERS_HANDLED, summary, describeGroup(group), describeTopic(topic))
+  return { ...event, subject: { group, topic } }
+}
+
 export function groupDeleted(group: string): Occurrence {
   const summary = `Group ${nameText(group)} was deleted`
   return { ...adminEvent('group.deleted', summary, describeGroup(group)), subject: { group } }

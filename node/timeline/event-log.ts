@@ -9,11 +9,13 @@ import type { Guarded } from '../health/findings/visibility.ts'
 import type { NodeView } from '../node-view.ts'
 import { type AdminLog, adminObserver } from './admin-requests.ts'
 import type { Authorship } from './authors.ts'
+import { LETTERS_HANDLED } from './data-events.ts'
 import { condensed, metadataEvents, nodeEvent, type Occurrence } from './metadata-events.ts'
 import type { TimelineEvent } from './timeline-event.ts'
 
 const METADATA_EVENTS_MAX = 3000
 const OWN_EVENTS_MAX = 500
+const REPLAY_EVENT_MS = 60_000
 
 /**
  * The events of a range of the metadata log. A node's ranges are contiguous, which lets the ranges
@@ -63,7 +65,16 @@ export class EventLog implements AdminLog {
   }
 
   addAdminEvents(events: readonly Occurrence[]): void {
-    this.#addOwn(events, this.admin)
+    // A replay stores its progress many times, which must not displace the other events.
+    const fromMs = this.#clock.nowMs() - REPLAY_EVENT_MS
+    const textOf = ({ summary, details }: Occurrence) => JSON.stringify([summary, details])
+    const isRepeated = (event: Occurrence) =>
+      event.event === LETTERS_HANDLED &&
+      this.admin.some((one) => one.atMs > fromMs && textOf(one) === textOf(event))
+    this.#addOwn(
+      events.filter((event) => !isRepeated(event)),
+      this.admin,
+    )
   }
 
   addAuthorship(authorship: Authorship): void {

@@ -3,6 +3,11 @@
 import { aclWords } from '../../base/security/acls.ts'
 import { parseQuotaKey } from '../../base/security/quotas.ts'
 import { counted, nameText } from '../../base/units.ts'
+import {
+  SHARE_TOPICS,
+  shareTopicsOf,
+  topicOverridesOf,
+} from '../../base/wire/queue/share-topics.ts'
 import { demotedNodes } from '../../kafka/metadata/image/demoted-nodes.ts'
 import {
   type BrokerImage,
@@ -18,6 +23,7 @@ import type { SharedMap } from '../../kafka/metadata/image/shared-map.ts'
 import type { Severity } from '../health/findings/catalogue.ts'
 import {
   DESCRIBE_CLUSTER,
+  describeGroup,
   describeTopic,
   detailsOf,
   type Guarded,
@@ -34,6 +40,7 @@ type Filter = (typeof FILTERS)[number]
 /** Larger changes become one event, so that a failover does not displace the whole history. */
 const PARTITIONS_LISTED_MAX = 3
 const EVENTS_PER_NAME_MAX = 50
+const PAUSED = 'share.paused'
 
 const PARTITION_EVENTS = {
   'partition.offline': ['election', 'critical', 'lost the leader'],
@@ -230,7 +237,10 @@ function* configEvents({ before, after, changedConfigs }: MetadataChange): Gener
     if (isTopic && before.topics.get(name)?.id !== after.topics.get(name)?.id) continue
     const [old, own] = [overridesOf(before, type, name), overridesOf(after, type, name)]
     const names = [...new Set([...old.keys(), ...own.keys()])]
-    const changed = names.filter((setting) => old.get(setting) !== own.get(setting)).join(', ')
+    if (type === RESOURCE.group) yield* pauseEvents(name, old, own, after)
+    const isChanged = (setting: string) =>
+      withoutPauses(old, setting) !== withoutPauses(own, setting)
+    const changed = names.filter(isChanged).join(', ')
     if (changed === '') continue
     const event = (target: string, ...needs: Permission[]) =>
       adminEvent('config.changed', `The settings of ${target} changed: ${changed}`, ...needs)
@@ -245,6 +255,34 @@ function* configEvents({ before, after, changedConfigs }: MetadataChange): Gener
       const target = type === RESOURCE.clientMetrics ? `client metrics ${nameText(name)}` : node
       yield event(target, ['describeConfigs', 'cluster'])
     }
+  }
+}
+
+type Overrides = ReadonlyMap<string, string>
+
+/** The pause of a queue is an entry of `share.topics`, but has an event of its own. */
+function withoutPauses(overrides: Overrides, setting: string): string | undefined {
+  if (setting !== SHARE_TOPICS) return overrides.get(setting)
+  const entries = shareTopicsOf(overrides.get(setting)).filter(({ name }) => name !== PAUSED)
+  return entries.map(({ text }) => text).join()
+}
+
+function* pauseEvents(
+  group: string,
+  old: Overrides,
+  own: Overrides,
+  image: MetadataImage,
+): Generator<Occurrence> {
+  for (const topic of new Set(shareTopicsOf(own.get(SHARE_TOPICS)).map((one) => one.topic))) {
+    const [wasPaused, isPaused] = [old, own].map((overrides) => {
+      const value = topicOverridesOf(overrides.get(SHARE_TOPICS), topic).get(PAUSED)
+      return (value ?? overrides.get(PAUSED))?.toLowerCase() === 'true'
+    })
+    if (wasPaused === isPaused || !image.topics.has(topic)) continue
+    const what = isPaused ? 'paused' : 'resumed'
+    const summary = `Queue ${topic} was ${what} for group ${nameText(group)}`
+    const event = adminEvent(`queue.${what}`, summary, describeGroup(group), describeTopic(topic))
+    yield { ...event, subject: { group, topic } }
   }
 }
 

@@ -40,10 +40,12 @@ A node that forwards [client metrics](../operate/monitor.md#client-metrics) also
 ${COLUMNS}`
 
 const TAIL = `
-Four APIs have extensions in tagged fields from 10000, which other clients never receive.
+Six APIs have extensions in tagged fields from 10000, which other clients never receive.
 DescribeCluster returns a node's [health findings](findings.md#health-findings).
 ListPartitionReassignments and AlterPartitionReassignments plan and run a
 [rebalance](../operate/resize.md#rebalance). DescribeUserScramCredentials returns a user's salts.
+OffsetCommit and InitProducerId mark a reset or an abort for the
+[timeline](findings.md#the-timeline).
 
 Streams groups (KIP-1071) are not supported. UnregisterController is not served either, because a
 controller has no registration apart from that of its node, which UnregisterBroker removes.

@@ -15,6 +15,7 @@ import {
   uuid,
   type Written,
 } from '../schema.ts'
+import { isAdministrative } from './shared-fields.ts'
 
 const request = struct({
   groupId: string(),
@@ -32,6 +33,7 @@ const request = struct({
       committedMetadata: nullableString(),
     }),
   }),
+  isAdministrative,
 })
 
 const response = struct({
@@ -46,7 +48,7 @@ const response = struct({
   }),
 })
 
-export type OffsetCommitRequest = Infer<typeof request>
+export type OffsetCommitRequest = Omit<Infer<typeof request>, 'isAdministrative'>
 export type OffsetCommitResponse = Written<typeof response>
 
 /** The last version that identifies topics by name rather than by ID. */

@@ -3,12 +3,14 @@
 
 import { defineApiSchema } from '../api-schema.ts'
 import { type Infer, int16, int32, int64, nullableString, struct, type Written } from '../schema.ts'
+import { isAdministrative } from './shared-fields.ts'
 
 const request = struct({
   transactionalId: nullableString(),
   transactionTimeoutMs: int32(),
   producerId: int64({ since: 3, default: -1 }),
   producerEpoch: int16({ since: 3, default: -1 }),
+  isAdministrative,
 })
 
 const response = struct({
@@ -18,7 +20,7 @@ const response = struct({
   producerEpoch: int16(),
 })
 
-export type InitProducerIdRequest = Infer<typeof request>
+export type InitProducerIdRequest = Omit<Infer<typeof request>, 'isAdministrative'>
 export type InitProducerIdResponse = Written<typeof response>
 
 export const initProducerId = defineApiSchema({

@@ -36,3 +36,9 @@ export const acknowledgementBatch = struct({
 })
 
 export type AcknowledgementBatch = Infer<typeof acknowledgementBatch>
+
+/**
+ * An extension of Odradek. Kafka's protocol resets offsets and aborts transactions with the
+ * requests of consumers and producers, so an admin client sets this flag for the timeline.
+ */
+export const isAdministrative = bool({ tag: 10_000, default: false })

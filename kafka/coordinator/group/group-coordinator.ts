@@ -124,7 +124,7 @@ import type { PartitionError } from './offset-rules.ts'
 import type { GroupPosition } from './offsets.ts'
 import { clientOf, type GroupOptions } from './options.ts'
 import { joinError, syncError } from './rebalance.ts'
-import { RebalanceHistory } from './rebalance-history.ts'
+import { PastRebalances, RebalanceHistory } from './rebalance-history.ts'
 import { type GroupRecord, groupRecords, OFFSETS_TOPIC } from './records.ts'
 import { ShareGroups, type ShareGroupsDeps } from './share/share-groups.ts'
 import { SkippedRecords } from './skipped-records.ts'
@@ -176,6 +176,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   readonly #admit: (admission: Admission) => Promise<number>
   readonly #logStartOffsets: LogStartOffsets
   readonly #emptyOffsets: EmptyOffsets
+  readonly pastRebalances = new PastRebalances()
   readonly #runtime: CoordinatorRuntime<Groups, GroupRecord>
   readonly #admission: GroupAdmission
   readonly #consumerApis: ConsumerApis
@@ -224,7 +225,11 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
         this.#unused.start()
         this.lateRequests.onActivated(partition, (id) => progressOf(Number(id), groups, log))
       },
-      onDeactivated: (partition) => this.lateRequests.onDeactivated(partition),
+      onDeactivated: (partition) => {
+        const groups = this.#runtime.shard(partition)?.state
+        if (groups !== undefined) this.pastRebalances.add(groups.history)
+        this.lateRequests.onDeactivated(partition)
+      },
     })
   }
 

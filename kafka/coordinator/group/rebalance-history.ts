@@ -1,6 +1,6 @@
 /**
  * The recent causes of each group's rebalances, which tell an operator why a group rebalanced. The
- * history is kept in memory only, so it starts again when the coordinator moves.
+ * history is kept in memory only, so a new coordinator starts without it.
  */
 import type { Clock } from '../../../base/clock.ts'
 import type { RebalanceReason } from '../probe.ts'
@@ -29,6 +29,7 @@ interface Entry extends Required<RebalanceCause> {
 }
 
 const ENTRIES_MAX = 20
+const PAST_ENTRIES_MAX = 500
 /** A shard keeps the history of this many groups after their last member has left. */
 const EMPTY_GROUPS_MAX = 20
 /** Kafka's clients truncate their reasons to the same length. */
@@ -89,10 +90,36 @@ export class RebalanceHistory {
     return (this.#entries.get(groupId) ?? []).map(({ startedMs: _, ...entry }) => entry)
   }
 
+  /** Yields the entries of all groups. */
+  *all(): Generator<PastRebalance> {
+    for (const groupId of this.#entries.keys()) {
+      for (const entry of this.of(groupId)) yield { groupId, ...entry }
+    }
+  }
+
   forget(groupId: string): void {
     this.#entries.delete(groupId)
     this.#empty.delete(groupId)
     this.#running.delete(groupId)
+  }
+}
+
+export interface PastRebalance extends RebalanceEntry {
+  readonly groupId: string
+}
+
+/** The newest rebalances of the groups that this node has stopped coordinating, or has reloaded. */
+export class PastRebalances {
+  /** Oldest first. */
+  entries: readonly PastRebalance[] = []
+  /** The time of the newest entry that has been dropped, or 0. */
+  droppedUntilMs = 0
+
+  add(history: RebalanceHistory): void {
+    const added = history.all().filter(({ atMs }) => atMs > this.droppedUntilMs)
+    const all = [...this.entries, ...added].sort((a, b) => a.atMs - b.atMs)
+    this.droppedUntilMs = all.at(-PAST_ENTRIES_MAX - 1)?.atMs ?? this.droppedUntilMs
+    this.entries = all.slice(-PAST_ENTRIES_MAX)
   }
 }
 

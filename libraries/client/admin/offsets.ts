@@ -247,7 +247,13 @@ export async function applyWholeReset(
 
 async function commit(requests: AdminRequests, group: string, steps: readonly ResetStep[]) {
   const topics = commitTopicsOf(steps.map((step) => ({ ...step, offset: step.next })))
-  const body = { groupId: group, generationIdOrMemberEpoch: -1, memberId: '', topics }
+  const body = {
+    groupId: group,
+    generationIdOrMemberEpoch: -1,
+    memberId: '',
+    topics,
+    isAdministrative: true,
+  }
   const request = {
     to: { group },
     api: offsetCommit,

@@ -75,7 +75,7 @@ export async function abortTransaction(
       `${transactionalId} has no open transaction; its state is ${now.state}`,
     )
   }
-  const body = { transactionalId, transactionTimeoutMs: now.timeoutMs }
+  const body = { transactionalId, transactionTimeoutMs: now.timeoutMs, isAdministrative: true }
   const to = { transactionalId }
   const request = { to, api: initProducerId, body, newestVersion: INIT_VERSION, isChange: true }
   // The coordinator responds with CONCURRENT_TRANSACTIONS until the markers are written.
