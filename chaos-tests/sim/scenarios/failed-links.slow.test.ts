@@ -21,6 +21,8 @@ import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { healthOf } from '../../../cli/commands/cluster/cluster.ts'
 import { demotedNodes } from '../../../kafka/metadata/image/demoted-nodes.ts'
 import { REGISTRY_TOPIC } from '../../../kafka/registry/records.ts'
+import { tryPlanning } from '../../../libraries/client/admin/rebalance.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { GROUP_KEY, TRANSACTION_KEY } from '../../../libraries/client/coordinator.ts'
 import { block as blockAll, type Direction, directionsOf } from '../faults/link-graphs.ts'
@@ -188,6 +190,24 @@ describe('chaos-tests/sim/scenarios/failed-links', () => {
       await expectWrites(all)
     },
   )
+
+  scenario('does not advise removing a node on probation, and rebalances after it', async (all) => {
+    const repair = block(all, '2>3')
+    await all.until('one end is demoted', () => demoted(all).length > 0)
+    repair()
+    const goal = {
+      goal: 'rebalance',
+      leavingNodes: [],
+      joiningNodes: [],
+      replicationFactor: 0,
+    } as const
+    const plan = () => all.withClient((one) => tryPlanning(remoteRequests(one), goal))
+    const { obstacle } = await plan()
+    assert.match(obstacle, /node \d is demoted because one of its links has failed.* \d+ s/)
+    assert.doesNotMatch(obstacle, /remove/)
+    await all.until('it is trusted', () => demoted(all).length === 0, 30_000)
+    assert.equal((await plan()).obstacle, '')
+  })
 
   scenario('uses a slow node when the link between the other two fails', async (all) => {
     await all.runFor(2000)

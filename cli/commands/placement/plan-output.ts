@@ -2,21 +2,13 @@
 
 import { bytesText, counted, durationText } from '../../../base/units.ts'
 import type { RebalancePlan } from '../../../base/wire/messages/rebalance.ts'
+import { type Copy, totalBytes } from '../../../libraries/client/admin/rebalance-progress.ts'
 import { type Format, isText, print, printResult, printRows, printStatus } from '../../output.ts'
 
 /** `-o wide` lists all moves. */
 const LISTED_MOVES_MAX = 20
 
 /** A backlog that one node sends to another. */
-export interface Copy {
-  readonly from: number
-  readonly to: number
-  readonly bytes: number
-}
-
-export const totalBytes = (copies: readonly Copy[]): number =>
-  copies.reduce((sum, { bytes }) => sum + bytes, 0)
-
 /** The busiest sender or receiver determines how long the copies take. */
 export function copyTimeMs(copies: readonly Copy[], bytesPerSecond: number): number {
   const loads = new Map<string, number>()

@@ -1,22 +1,21 @@
 /** Follows a rebalance to its end, and reports the progress and the time that is left. */
 
 import { UserError } from '../../../base/errors.ts'
-import { commandOf } from '../../../base/shell-command.ts'
-import { bytesText, counted, durationText } from '../../../base/units.ts'
-import type { RebalanceChange, RebalanceStatus } from '../../../base/wire/messages/rebalance.ts'
+import { counted, durationText } from '../../../base/units.ts'
+import type { RebalanceChange } from '../../../base/wire/messages/rebalance.ts'
 import {
-  diskUsage,
   type Goal,
   planByCounts,
   rebalanceStatus,
   tryPlanning,
 } from '../../../libraries/client/admin/rebalance.ts'
+import { remainingWork, totalBytes } from '../../../libraries/client/admin/rebalance-progress.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { expectNotIsolated } from '../../client/brokers.ts'
 import { healthOfNode } from '../../client/node-health.ts'
 import { printStatus } from '../../output.ts'
-import { type Copy, copyTimeMs, throttleText, totalBytes } from './plan-output.ts'
+import { copyTimeMs, throttleText } from './plan-output.ts'
 
 type Move = Omit<RebalanceChange['moves'][number], 'earlierTo'>
 
@@ -48,7 +47,12 @@ export async function followRebalance(
     if (status.moves.length === 0) return expectMoved(cluster, planned, goal)
     const atMs = clock.monotonicMs()
     if (atMs >= reportAtMs) {
-      const { copies, downIds } = await remainingWork(cluster, status)
+      const remaining = await remainingWork(remoteRequests(cluster), status)
+      const { copies, progress, obstacle, strandedOn } = remaining
+      if (strandedOn.length > 0) {
+        await expectNotIsolated(cluster, strandedOn)
+        throw new UserError(obstacle!)
+      }
       const work = totalBytes(copies) + status.moves.length * MOVE_OVERHEAD_BYTES
       first ??= { atMs, work }
       const observedMs = work < first.work ? ((atMs - first.atMs) * work) / (first.work - work) : 0
@@ -56,15 +60,12 @@ export async function followRebalance(
       // The work can grow too, because producers add to it.
       last = { atMs: work < last.work ? atMs : last.atMs, work }
       const stalledMs = atMs - last.atMs
-      let outlook = `about ${durationText(leftMs)} left`
-      if (downIds.length > 0) outlook = `waiting for nodes that are down: ${downIds.join(', ')}`
-      else if (stalledMs >= STALLED_MS) {
+      let outlook = obstacle ?? `about ${durationText(leftMs)} left`
+      if (obstacle === undefined && stalledMs >= STALLED_MS) {
         const rate = throttleText(status.throttleBytesPerSecond)
         outlook = `no progress for ${durationText(stalledMs)} ${rate}${await obstaclesOf(cluster)}`
       }
-      const { moveCount, moves } = status
-      const done = `${moveCount - moves.length} of ${counted(moveCount, 'move')} done`
-      printStatus(`${done}, ${bytesText(totalBytes(copies))} to copy, ${outlook}`)
+      printStatus(`${progress}, ${outlook}`)
       reportAtMs = atMs + Math.min(REPORT_MS_MAX, Math.max(REPORT_MS_MIN, (atMs - startedMs) / 10))
     }
     await cluster.pause(POLL_MS)
@@ -85,35 +86,6 @@ export async function obstaclesOf(cluster: Cluster): Promise<string> {
         `\n  ${one.kind} on node ${one.node}: ${one.resource}. ${one.evidence} ${one.action}`,
     )
     .join('')
-}
-
-/** Throws UserError if every remaining move has started but has no leader to copy from. */
-async function remainingWork(cluster: Cluster, { moves }: RebalanceStatus) {
-  const { replicas } = await diskUsage(remoteRequests(cluster))
-  const { brokers, partitions } = await partitionsOf(cluster, moves)
-  const live = new Set(brokers.map(({ nodeId }) => nodeId))
-  const down = (ids: readonly number[]) =>
-    [...new Set(ids)].filter((id) => !live.has(id)).sort((a, b) => a - b)
-  const lostIds = down(moves.flatMap(({ from }) => from))
-  const isStranded = (move: (typeof moves)[number]) =>
-    move.hasStarted && (partitions.get(keyOf(move))?.leaderId ?? 0) < 0
-  if (lostIds.length > 0 && moves.every(isStranded)) {
-    await expectNotIsolated(cluster, lostIds)
-    throw new UserError(
-      `${counted(moves.length, 'partition')} cannot be copied without a leader; start the nodes ` +
-        `that are down (${lostIds.join(', ')}). If their disks are permanently lost, ` +
-        `\`${commandOf('odradek partition elect --unclean --lost', [lostIds.join(',')])}\` ` +
-        'brings the partitions back without their records',
-    )
-  }
-  const copies = moves.flatMap((move): Copy[] => {
-    const sizes = replicas.get(move.topic)?.[move.partition] ?? new Map<number, number>()
-    const from = partitions.get(keyOf(move))?.leaderId ?? move.from[0]!
-    const missingOn = (id: number) => Math.max(0, (sizes.get(from) ?? 0) - (sizes.get(id) ?? 0))
-    const added = move.to.filter((id) => !move.from.includes(id))
-    return added.map((to) => ({ from, to, bytes: missingOn(to) }))
-  })
-  return { copies, downIds: down(moves.flatMap(({ to }) => to)) }
 }
 
 /**

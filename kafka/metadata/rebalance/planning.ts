@@ -23,6 +23,7 @@ import {
 export const MOVES_MAX = 20_000
 /** A plan must leave this share of a node's free disk space unused. */
 const FREE_SHARE_MIN = 0.1
+const SLOW_PARTS = { disk: 'disk', link: 'network', cpu: 'CPU' } as const
 const MIB = 1024 * 1024
 
 export interface PlanningContext {
@@ -92,10 +93,13 @@ function obstacleOf(
   if (request.goal === 'empty') return undefined
   if (request.goal !== 'rebalance') return `'${request.goal.slice(0, 50)}' is not a known goal`
   const down = nodes.find(({ state }) => state === 'down')?.id
-  if (down !== undefined && demotedNodes(image).has(down)) {
+  const demotion = down === undefined ? undefined : demotedNodes(image).get(down)
+  if (demotion !== undefined) {
+    const { cause, failure, probationMs } = demotion
+    const reason = failure ? 'one of its links has failed' : `its ${SLOW_PARTS[cause]} was slow`
     return (
-      `node ${down} is demoted, so the result would not be even; see ` +
-      `\`odradek cluster health\`, or run \`${commandOf('odradek node remove', [down])}\``
+      `node ${down} is demoted because ${reason}, so the result would not be even; try again ` +
+      `once it has been well for ${probationMs / 1000} s, or see \`odradek cluster health\``
     )
   }
   if (down !== undefined) {
