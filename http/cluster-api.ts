@@ -1,12 +1,14 @@
 /** Assembles the HTTP API of a node from its handlers and queries. */
 
 import type { PrometheusMetrics } from '../base/real/exposition.ts'
+import type { Subject } from '../base/security/authorizer.ts'
 import type { World } from '../base/world.ts'
 import type { Node } from '../node/node.ts'
 import type { NodeView } from '../node/node-view.ts'
 import { httpTokensOf } from '../node/security/oauth-verifier.ts'
 import { ACCESS_HANDLERS } from './cluster/access.ts'
 import { BACKUP_HANDLERS } from './cluster/backups.ts'
+import { connectionOf, REGISTRY_URL } from './cluster/connection.ts'
 import {
   COMMITTED_OFFSETS,
   GROUP_DETAIL,
@@ -29,7 +31,7 @@ import {
   listTransactions,
   OPEN_RANGES,
 } from './cluster/transactions.ts'
-import { serveQueries, UserCluster } from './cluster/user-cluster.ts'
+import { type NodeQuery, nodeUnion, serveQueries, UserCluster } from './cluster/user-cluster.ts'
 import { DecoderPool } from './decoder/decoder-pool.ts'
 import { schemaDirectoryOf } from './decoder/schema-sources.ts'
 import { type FaultControl, faultHandlers } from './dev-faults.ts'
@@ -64,6 +66,7 @@ const QUERIES = [
   OPEN_RANGES,
   COORDINATED_TRANSACTIONS,
   SCRAPE_ADDRESS,
+  REGISTRY_URL,
 ]
 
 export interface ApiOptions {
@@ -71,6 +74,8 @@ export interface ApiOptions {
   readonly metrics: PrometheusMetrics
   /** Exists only under `odradek dev`. */
   readonly faults?: FaultControl | undefined
+  /** The client properties that `odradek dev --secure` has written. */
+  readonly clientFile?: string | undefined
   readonly drainToken?: DrainToken | undefined
 }
 
@@ -78,13 +83,23 @@ export interface ApiOptions {
 export function clusterApi(
   node: Node,
   world: World,
-  { metrics, faults, drainToken }: ApiOptions,
+  { metrics, faults, clientFile, drainToken }: ApiOptions,
 ): Api & { readonly registry: RegistryApi } {
   const { clock, logger } = world
   const { settings, identity } = node
   const rates = new RateCache(node, clock)
   const nodeStatus = nodeStatusQuery(clock.nowMs())
-  serveQueries(node, [nodeStatus, ...QUERIES])
+  const logOut: NodeQuery<null, null> = {
+    name: 'end-sessions',
+    answer(_request, _node, _permissions, { user }) {
+      gatekeeper.endSessionsOf(user.principal)
+      return null
+    },
+  }
+  serveQueries(node, [nodeStatus, logOut, ...QUERIES])
+  const throttles = new Map<string, number>()
+  const clusterFor = (user: Subject) =>
+    new UserCluster({ node, clock, throttles, clientFile }, user)
   const decoder = new DecoderPool({ clock, logger, directory: schemaDirectoryOf(settings) })
   const reader = new RecordReader(decoder, world.random)
   const diagnosis = startDiagnosis(node, world, reader)
@@ -113,7 +128,7 @@ export function clusterApi(
     ...ACCESS_HANDLERS,
     ...subjectHandlers(decoder),
     task: describeTask,
-    connection: (_request, { cluster }) => ({ options: cluster.connectionOptions }),
+    connection: (_request, { cluster }) => connectionOf(cluster),
     groups: listGroups,
     group: describeGroup,
     resetOffsets,
@@ -122,7 +137,7 @@ export function clusterApi(
     abortTransaction,
   }
   let authenticator: Authenticator | undefined
-  const gatekeeper = new Gatekeeper({
+  const gatekeeper: Gatekeeper = new Gatekeeper({
     world,
     settings,
     clusterId: identity.clusterId,
@@ -131,15 +146,19 @@ export function clusterApi(
     authenticator: () => (authenticator ??= authenticatorOf(node, world)),
     permissionsOf: (user) => node.server.permissionsOf(user),
     isRestricted: (name) => node.member.authorizer?.current().isSuperUser(name) === false,
+    async endSessionsEverywhere(user) {
+      // A node that is fenced may still serve the console.
+      const all = nodeUnion([settings.nodeId, ...node.quorum.image.brokers.keys()])
+      return [...(await clusterFor(user).askAll(logOut, null, all)).unreachableNodes]
+    },
   })
-  const throttles = new Map<string, number>()
   return {
     clock,
     readiness: () => readinessOf(node),
     gatekeeper,
     handlers,
     registry: registryApiOf(node, gatekeeper, decoder),
-    clusterFor: (user) => new UserCluster({ node, clock, throttles }, user),
+    clusterFor,
     close() {
       diagnosis.close()
       decoder.close()

@@ -16,6 +16,7 @@ import { bindError, connectError } from '../client/ports.ts'
 import { keepOutOfGit } from '../commands/security/authority.ts'
 import { printStatus } from '../output.ts'
 import {
+  CLIENT_FILE_VARIABLE,
   type FaultRequest,
   type FaultResponse,
   SUPERVISOR_VARIABLE,
@@ -214,6 +215,7 @@ export class DevNode {
           ...Object.fromEntries((plan.hiddenVariables ?? []).map((name) => [name, undefined])),
           ODRADEK_LOG_LEVEL: undefined,
           [SUPERVISOR_VARIABLE]: `${process.pid}`,
+          [CLIENT_FILE_VARIABLE]: plan.security?.clientFile,
         },
       },
     )

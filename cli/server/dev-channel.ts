@@ -5,6 +5,8 @@ import type { Profile } from '../../kafka/config/load.ts'
 
 /** Holds the process ID of `odradek dev`. The prefix ODRADEK_ would make it a setting. */
 export const SUPERVISOR_VARIABLE = 'DEV_SUPERVISOR_PID'
+/** Holds the path of the client properties of `odradek dev --secure`. */
+export const CLIENT_FILE_VARIABLE = 'DEV_CLIENT_FILE'
 const RESPONSE_TIMEOUT_MS = 5000
 
 export interface FaultRequest {

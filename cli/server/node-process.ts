@@ -28,7 +28,7 @@ import { Node } from '../../node/node.ts'
 import { openFilesFinding } from '../commands/support/doctor-checks.ts'
 import { lineOf } from '../output.ts'
 import { watchForBlocking } from './block-watch.ts'
-import { devChannel } from './dev-channel.ts'
+import { CLIENT_FILE_VARIABLE, devChannel } from './dev-channel.ts'
 import { endsOnHangup } from './hangup.ts'
 import { listenForHttp, listenForRegistry } from './http-listeners.ts'
 import { withOwner } from './resource-holder.ts'
@@ -113,7 +113,9 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   const drainToken = protectsDrain(settings)
     ? new DrainToken(settings.logDirectories[0]!)
     : undefined
-  const api = clusterApi(node, world, { metrics, faults: devChannel(profile), drainToken })
+  const faults = devChannel(profile)
+  const clientFile = faults && process.env[CLIENT_FILE_VARIABLE]
+  const api = clusterApi(node, world, { metrics, faults, clientFile, drainToken })
   registry?.site.attach(api.registry)
   if (registry !== undefined) node.schemas.follow()
   if (admin !== undefined) {

@@ -1,5 +1,7 @@
 /** The overview, topics, nodes and transactions. */
+
 import { CHANGE, planned, unreachableNodes } from './common.ts'
+import { GroupSummary } from './groups.ts'
 import {
   between,
   bool,
@@ -153,7 +155,7 @@ export const TopicDetail = named('TopicDetail', {
   ...TOPIC,
   partitions: list(PartitionDetail),
   settings: nullable(list(Setting), 'Null without DescribeConfigs on the topic.'),
-  consumers: list(object({ group: text(), state: text(), lag: nullable(int64()) })),
+  consumers: list(GroupSummary),
   omittedConsumers: optional(int('The number of further groups, which are not listed.')),
   allowed: object({
     read: bool(),
@@ -246,6 +248,7 @@ export const Nodes = named('Nodes', {
     }),
   ),
   unfinishedMoves: nullable(int(), 'Of the rebalance in progress, including queued ones.'),
+  rebalanceProgress: optional(text('What the rebalance has done, and what it waits for.')),
   unreachableNodes,
 })
 export type Nodes = Infer<typeof Nodes>

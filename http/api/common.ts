@@ -85,3 +85,9 @@ export const REBALANCE_TASK = 'rebalance'
 
 /** Ends the message of `INVALID_FILTER`. The console names its own controls instead. */
 export const TEXT_ADVICE = 'use text instead of filter'
+
+export const Connection = named('Connection', {
+  options: list(text()),
+  registry: optional(text('The value of `--registry`, if the cluster has a schema registry.')),
+})
+export type Connection = Infer<typeof Connection>

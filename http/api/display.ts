@@ -2,6 +2,7 @@
  * How the console displays text. A search uses the same functions, so that it finds what a list
  * shows. JSON is split into tokens and never parsed, so every number keeps its digits.
  */
+import type { Payload } from './records.ts'
 export interface Token {
   readonly kind: 'name' | 'string' | 'literal' | 'mark'
   readonly text: string
@@ -48,4 +49,10 @@ const SHORT_ESCAPES: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\
 export function escapeOf(character: string): string {
   const code = character.codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0')
   return SHORT_ESCAPES[character] ?? `U+${code}`
+}
+
+/** Returns the text of a payload only if it is exactly the payload's bytes, in UTF-8. */
+export function plainTextOf({ format, schema, isTruncated, text }: Payload): string | undefined {
+  const isPlain = (format === 'text' || format === 'json') && schema === undefined
+  return isPlain && !isTruncated ? text : undefined
 }

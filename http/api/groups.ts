@@ -29,6 +29,7 @@ const GROUP = {
   lag: nullable(int64(), 'Unread records. Null if the lag of any partition is unknown.'),
   lagAtLeast: optional(int64('The lag in the other partitions, if that of some is unknown.')),
   lagSeconds: nullable(real(), 'The age of the oldest unread record.'),
+  pausedQueues: optional(list(text(), 'The topics of a share group that are paused.')),
 }
 
 export const GroupSummary = named('GroupSummary', GROUP)
@@ -83,6 +84,7 @@ export const GroupDetail = named('GroupDetail', {
   areOffsetsUnknown: optional(bool('True if the start offsets of a share group cannot be read.')),
   deadLetterTopic: nullable(text()),
   deadLetterTopics: optional(list(text(), 'Those of all its queues, which can differ.')),
+  queues: optional(list(text(), 'The topics that a share group has declared as its queues.')),
   allowed: object({ reset: bool(), delete: bool() }),
   unreachableNodes,
 })
@@ -120,6 +122,7 @@ export const Queue = named('Queue', {
   keepsDeadLetters: nullable(bool(), 'Null if the user may not know.'),
   deadLetters: nullable(int64(), 'The records in the dead-letter topic, from all its groups.'),
   failedAtMost: nullable(int64(), 'Those records, less the ones replayed or discarded here.'),
+  isFailedExact: bool('Whether `failedAtMost` is known to be the number of failed jobs.'),
 })
 export type Queue = Infer<typeof Queue>
 

@@ -49,6 +49,7 @@ export const Payload = named('Payload', {
   type: optional(text('The name of the Avro type, the Protobuf message or the JSON Schema.')),
   subject: optional(text('A subject that has the schema, preferably one of this topic.')),
   version: optional(int('The version of the schema in `subject`.')),
+  unknownSchema: optional(text('The schema ID that the bytes seem to have, if it was not found.')),
   error: optional(text('Why the chosen decoder or the configured schema failed.')),
   bytes: optional(base64('The original bytes. Present only when a single record is requested.')),
 })

@@ -25,6 +25,7 @@ import {
 import {
   CHANGE,
   Change,
+  Connection,
   dryRun,
   groupId,
   nodeId,
@@ -152,6 +153,7 @@ const SETTINGS = list(
 
 const TOPIC_PLAN = planned(object({ topicId: text() }))
 const PRODUCE_PLAN = planned(object({ partition: partitionIndex }))
+const QUEUE_PLAN = planned(list(text(), 'The IDs of the topics.', 10_000))
 const PAUSE_PLAN = planned(list(topicName, 'The queues.', 10_000))
 
 const SESSION_ROUTES = {
@@ -180,7 +182,9 @@ const SESSION_ROUTES = {
     path: 'session',
     summary: 'Log out',
     needs: ['public'],
-    request: NOTHING,
+    request: object({
+      everywhere: optional(bool("Ends all of the user's sessions on all nodes.")),
+    }),
     response: Session,
   },
 } as const
@@ -333,7 +337,7 @@ const CLUSTER_ROUTES = {
     path: 'cluster/connection',
     summary: 'Get the options with which an `odradek` command reaches this cluster',
     request: NOTHING,
-    response: object({ options: list(text()) }),
+    response: Connection,
   },
   mirror: {
     method: 'GET',
@@ -523,8 +527,11 @@ const RECORD_ROUTES = {
   },
 } as const
 
+const jobKey = optional(text('Selects the jobs with this key only.', 500))
+const LETTER = object({ partition: partitionIndex, offset: int64() })
 const FAILED_JOBS = {
   group: groupId,
+  key: jobKey,
   topic: optional(text('Selects the jobs in this dead-letter topic only.', 249)),
 }
 const REPLAY_OPTIONS = {
@@ -589,6 +596,14 @@ const GROUP_ROUTES = {
     request: object({ group: groupId }),
     response: QueueJobs,
   },
+  deleteQueue: {
+    method: 'DELETE',
+    path: 'cluster/queues/{group}',
+    summary: 'Delete a share group that has no members, with its queues and their jobs',
+    needs: ['changes'],
+    request: object({ group: groupId, ...QUEUE_PLAN, dryRun }),
+    response: object({ ...CHANGE, ...QUEUE_PLAN }),
+  },
   queueKeys: {
     method: 'GET',
     path: 'cluster/queues/{group}/keys',
@@ -607,9 +622,9 @@ const GROUP_ROUTES = {
   discardJobs: {
     method: 'POST',
     path: 'cluster/queues/{group}/discard',
-    summary: "Mark all of a share group's failed jobs so that no replay runs them",
+    summary: "Mark a share group's failed jobs, or one of them, so that no replay runs them",
     needs: ['changes'],
-    request: object({ ...FAILED_JOBS, ...planned(DiscardPlan), dryRun }),
+    request: object({ ...FAILED_JOBS, job: optional(LETTER), ...planned(DiscardPlan), dryRun }),
     response: object({ ...CHANGE, ...planned(DiscardPlan) }),
   },
   replayQueue: {
@@ -634,6 +649,8 @@ const GROUP_ROUTES = {
     request: object({
       topic: topicName,
       group: optional(groupId),
+      key: jobKey,
+      pending: optional(bool('Leaves out the jobs that have been replayed or discarded.')),
       from: optional(oneOf(['newest', 'oldest'])),
       cursor: START.cursor,
       times,
@@ -648,7 +665,7 @@ const GROUP_ROUTES = {
     needs: ['records', 'changes'],
     request: object({
       topic: topicName,
-      jobs: list(object({ partition: partitionIndex, offset: int64() }), undefined, 100),
+      jobs: list(LETTER, undefined, 100),
       ...REPLAY_OPTIONS,
       dryRun,
     }),

@@ -1,5 +1,16 @@
 /** The caller's identity, and the features that this node offers to it. */
-import { bool, type Infer, int, list, named, nullable, object, oneOf, text } from './schema.ts'
+import {
+  bool,
+  type Infer,
+  int,
+  list,
+  named,
+  nullable,
+  object,
+  oneOf,
+  optional,
+  text,
+} from './schema.ts'
 
 export const Capability = named('Capability', {
   isEnabled: bool(),
@@ -21,5 +32,6 @@ export const Session = named('Session', {
     changes: Capability,
     faults: Capability,
   }),
+  remainingNodes: optional(list(int(), 'The nodes that a logout everywhere did not reach.')),
 })
 export type Session = Infer<typeof Session>

@@ -409,13 +409,16 @@ function summaryOf({ snapshot, positions }: GroupView, node: NodeView): GroupSum
   const isAgeKnown = positions.length > 0 && !ages.includes(null)
   const lag = positions.length === 0 ? null : sumOf(positions.map((one) => one.lag))
   const knownLag = sumOf(positions.map((one) => one.lag ?? 0))
+  const topics = [...new Set(positions.map(({ topic }) => topic))]
+  const pause = snapshot.kind === 'share' && pauseOf(node, { group: snapshot.groupId, topics })
   return {
     group: snapshot.groupId,
     type: snapshot.kind as GroupType,
     state: snapshot.state,
     coordinator: node.settings.nodeId,
     memberCount: snapshot.members.length,
-    topics: [...new Set(positions.map(({ topic }) => topic))],
+    topics,
+    ...(pause && { pausedQueues: pause.pausedQueues }),
     lag: int64Of(lag),
     lagAtLeast: lag === null && knownLag ? String(knownLag) : undefined,
     lagSeconds: isAgeKnown ? ages.reduce((a, b) => Math.max(a!, b!), 0) : null,

@@ -6,7 +6,9 @@ import {
   GROUP_ID_NOT_FOUND,
   NON_EMPTY_GROUP,
 } from '../../base/wire/errors.ts'
-import { leaderOf } from '../../kafka/metadata/image/image.ts'
+import { SHARE_TOPICS, shareTopicsOf } from '../../base/wire/queue/share-topics.ts'
+import { isQueue } from '../../kafka/config/topic-log-config.ts'
+import { leaderOf, overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
 import * as groups from '../../libraries/client/admin/groups.ts'
 import type { Change } from '../api/common.ts'
 import type { GroupDetail } from '../api/groups.ts'
@@ -19,6 +21,7 @@ import {
   GROUP_DETAIL,
   GROUP_SUMMARIES,
   groupPageOf,
+  pauseOf,
   type Summaries,
 } from './group-queries.ts'
 import { int64Of, searchFor } from './lists.ts'
@@ -85,6 +88,17 @@ export async function findGroup(cluster: UserCluster, group: string): Promise<Co
   throw kafkaError(COORDINATOR_LOAD_IN_PROGRESS, message)
 }
 
+/** Returns the topics that `odradek/queue` has set up for the group, and the user may describe. */
+export function declaredQueues({ image, permissions }: UserCluster, group: string): string[] {
+  const entries = shareTopicsOf(overridesOf(image, RESOURCE.group, group).get(SHARE_TOPICS))
+  return [...new Set(entries.map(({ topic }) => topic))].filter(
+    (topic) =>
+      image.topics.has(topic) &&
+      isQueue(overridesOf(image, RESOURCE.topic, topic)) &&
+      permissions.allows('describe', 'topic', topic),
+  )
+}
+
 export async function describeGroup(
   { group }: RequestOf<'group'>,
   { cluster }: ApiContext,
@@ -92,8 +106,13 @@ export async function describeGroup(
   const { positions, ...detail } = await findGroup(cluster, group)
   const sizes = await logSizes(cluster, detail.topics.length === 1 ? detail.topics[0]! : null)
   const { permissions } = cluster
+  const ofQueues = detail.type === 'share' && {
+    pausedQueues: pauseOf(cluster.node, detail).pausedQueues,
+    queues: declaredQueues(cluster, group),
+  }
   return {
     ...detail,
+    ...ofQueues,
     partitions: positions.map(({ offset, lag, ...position }) => {
       const log = sizes.of(position.topic, position.partition)
       return {
@@ -131,9 +150,13 @@ export async function deleteGroup(
     found.positions.filter(({ offset }) => offset !== null).length,
     'partition',
   )
+  const rest =
+    found.type === 'share'
+      ? ' The jobs stay in their topics, so a worker that starts can run the finished ones again.'
+      : ''
   return {
     isApplied: !dryRun,
-    summary: `Delete group ${group} and its offsets in ${offsets}.`,
+    summary: `Delete group ${group} and its offsets in ${offsets}.${rest}`,
     command: cluster.command('group delete', [group]),
   }
 }

@@ -8,7 +8,7 @@ export const LIMIT_DEFAULT = 100
 
 /** Returns a predicate for names that contain the searched text. */
 export function searchFor({ search = '' }: Paging): (name: string) => boolean {
-  const wanted = search.toLowerCase()
+  const wanted = search.trim().toLowerCase()
   return (name) => name.toLowerCase().includes(wanted)
 }
 

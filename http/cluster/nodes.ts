@@ -5,6 +5,7 @@ import { errorName, NONE } from '../../base/wire/errors.ts'
 import { describeLogDirs } from '../../kafka/api/35-describe-log-dirs.ts'
 import { storedPlan } from '../../kafka/metadata/rebalance/stored-plan.ts'
 import { rebalanceStatus } from '../../libraries/client/admin/rebalance.ts'
+import { remainingWork } from '../../libraries/client/admin/rebalance-progress.ts'
 import { quorumState } from '../../libraries/client/admin/replicas.ts'
 import { VERSION } from '../../node/version.ts'
 import type { NodeDetail, Nodes } from '../api/cluster.ts'
@@ -57,9 +58,7 @@ export function nodeHandlers(rates: RateCache, status: NodeQuery<object, NodeSta
       const [flows, quorum, rebalance, reports] = await Promise.all([
         rates.read(),
         quorumOf(cluster),
-        storedPlan(cluster.image)
-          ? settled(rebalanceStatus(adminRequests(cluster)))
-          : { moves: [] },
+        rebalanceOf(cluster),
         Promise.all(live.map((id) => reportOf(cluster, id, status))),
       ])
       const unreachableNodes = nodeUnion(
@@ -78,11 +77,23 @@ export function nodeHandlers(rates: RateCache, status: NodeQuery<object, NodeSta
         ...(reports[live.indexOf(summary.id)] ?? NO_REPORT),
         restart: checks.get(summary.id)!,
       }))
-      const unfinishedMoves = rebalance instanceof HttpError ? null : rebalance.moves.length
       const reassignments = reassignmentsOf(cluster)
-      return { nodes, quorum, reassignments, unfinishedMoves, unreachableNodes }
+      return { nodes, quorum, reassignments, ...rebalance, unreachableNodes }
     },
   }
+}
+
+async function rebalanceOf(
+  cluster: UserCluster,
+): Promise<Pick<Nodes, 'unfinishedMoves' | 'rebalanceProgress'>> {
+  if (!storedPlan(cluster.image)) return { unfinishedMoves: 0 }
+  const status = await settled(rebalanceStatus(adminRequests(cluster)))
+  if (status instanceof HttpError) return { unfinishedMoves: null }
+  const unfinishedMoves = status.moves.length
+  const work = unfinishedMoves > 0 && (await settled(remainingWork(adminRequests(cluster), status)))
+  if (!work || work instanceof HttpError) return { unfinishedMoves }
+  const rebalanceProgress = [work.progress, work.obstacle].filter(Boolean).join(', ')
+  return { unfinishedMoves, rebalanceProgress }
 }
 
 type Report = NodeStatus & Pick<NodeDetail, 'roundTripMs' | 'disks'>

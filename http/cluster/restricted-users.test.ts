@@ -11,7 +11,7 @@ import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { visible } from '../../node/health/findings/visibility.ts'
 import { backupFailed } from '../../node/health/rules/node-state.ts'
 import type { ApiClient } from '../testing/api-client.ts'
-import { type ApiCluster, startApiCluster } from '../testing/api-cluster.ts'
+import { type ApiCluster, startSecuredCluster } from '../testing/api-cluster.ts'
 import { startQueues } from '../testing/failed-queues.ts'
 
 describe('http: a restricted user', () => {
@@ -23,18 +23,7 @@ describe('http: a restricted user', () => {
 
   before(async () => {
     folder = mkdtempSync(join(tmpdir(), 'odradek-store-'))
-    cluster = await startApiCluster(1, {
-      'listener.security.protocol.map': 'PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT',
-      'sasl.enabled.mechanisms': 'SCRAM-SHA-512',
-      'sasl.first.users': ['admin', 'ann']
-        .map((one) => `SCRAM-SHA-512=[name=${one},password=secret]`)
-        .join(),
-      'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
-      'super.users': 'User:admin',
-      'offsets.topic.num.partitions': '1',
-      'share.coordinator.state.topic.num.partitions': '1',
-      'rsm.config.storage.root': folder,
-    })
+    cluster = await startSecuredCluster(['admin', 'ann'], { 'rsm.config.storage.root': folder })
     admin = cluster.nodes[0]!.api.as('admin', 'secret')
     ann = cluster.nodes[0]!.api.as('ann', 'secret')
     const described = [

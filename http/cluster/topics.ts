@@ -119,9 +119,7 @@ async function describe(
     ...summaryOf(topic, cluster, rates, sizes),
     partitions,
     settings: may('describeConfigs') ? settingsOf(cluster, name) : null,
-    consumers: pageOf(consumers, { limit: consumers.length }, ({ group }) => group).items.map(
-      ({ group, state, lag }) => ({ group, state, lag }),
-    ),
+    consumers: pageOf(consumers, { limit: consumers.length }, ({ group }) => group).items,
     omittedConsumers:
       [...groups.results.values()].reduce((sum, { omitted = 0 }) => sum + omitted, 0) || undefined,
     allowed: {

@@ -83,6 +83,8 @@ export interface UserClusterDeps {
   readonly clock: Clock
   /** The monotonic time until which each node throttles each user. Shared by all requests. */
   readonly throttles: Map<string, number>
+  /** The file that commands name on a secured cluster, if the node knows it. */
+  readonly clientFile?: string | undefined
 }
 
 export class UserCluster {
@@ -92,13 +94,15 @@ export class UserCluster {
   readonly user: Subject
   readonly permissions: ClientPermissions
   readonly #throttles: Map<string, number>
+  readonly #clientFile: string
 
-  constructor({ node, clock, throttles }: UserClusterDeps, user: Subject) {
+  constructor({ node, clock, throttles, clientFile }: UserClusterDeps, user: Subject) {
     this.node = node
     this.clock = clock
     this.user = user
     this.permissions = node.server.permissionsOf(user)
     this.#throttles = throttles
+    this.#clientFile = clientFile ?? CLIENT_FILE
   }
 
   /** The whole metadata. The caller must filter it with `permissions`. */
@@ -121,7 +125,7 @@ export class UserCluster {
     const id = [this.node.settings.nodeId, ...this.liveNodes].find((one) => this.#endpoint(one))
     if (id === undefined) return []
     const isSecured = this.#endpoint(id)!.securityProtocol !== PLAINTEXT
-    return ['-b', this.address(id)!, ...(isSecured ? ['--command-config', CLIENT_FILE] : [])]
+    return ['-b', this.address(id)!, ...(isSecured ? ['--command-config', this.#clientFile] : [])]
   }
 
   /** The advertised address of a node's first listener for clients, or null if it has none. */

@@ -3,11 +3,12 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { fileURLToPath } from 'node:url'
 import { until } from '../../base/testing/until.ts'
 import { SCHEMA_NOT_FOUND, SUBJECT_NOT_FOUND } from '../../libraries/schemas/rest-types.ts'
-import { startApiCluster } from '../testing/api-cluster.ts'
+import { startApiCluster, startSecuredCluster } from '../testing/api-cluster.ts'
 import { TOKEN_AUDIENCE, TokenLogin } from '../testing/token-login.ts'
-import { type Tab, useBrowser } from './testing/browser.ts'
+import { Tab, useBrowser } from './testing/browser.ts'
 import { DevCluster, paste } from './testing/dev-cluster.ts'
 
 describe('console: access', () => {
@@ -118,10 +119,37 @@ describe('console: access', () => {
       await logIn(cluster.credentials.username, cluster.credentials.password)
       await tab.press('Create topic')
       await tab.fill('Name', 'pasted')
-      await tab.fill('Your client properties file', cluster.clientFile!)
       await tab.sees(`--command-config ${cluster.clientFile}`)
       await paste(await tab.textOf('.command code'))
       assert.match(await cluster.run(['topic', 'list']), /pasted/)
+      await tab.press('Cancel')
+      await tab.visit('schemas')
+      await tab.sees('--registry https://')
+      const file = fileURLToPath(cluster.write('order.avsc', '"long"'))
+      await paste((await tab.textOf('.command code')).replace('order.avsc', file))
+      await tab.page.reload()
+      await tab.seesRow('orders-value')
+    })
+
+    test('checks a request again after a grant, and ignores spaces around the name', async () => {
+      await tab.visit('access')
+      await logIn(cluster.credentials.username, cluster.credentials.password)
+      await tab.fill('Principal', 'alice')
+      await tab.fill('Resource name', 'orders ')
+      await tab.press('Check')
+      await tab.sees(/^Allowed$/)
+      await tab.fill('Resource name', 'invoices')
+      await tab.press('Check')
+      await tab.sees(/^Denied$/)
+      // The page also polls, which must not hide that the button does nothing.
+      await tab.page.clock.install()
+      await tab.page.reload()
+      await tab.sees(/^Denied$/)
+      await tab.page.clock.pauseAt(Date.now() + 2000)
+      await paste(await tab.textOf('.command code'))
+      await tab.press('Check')
+      await tab.page.clock.runFor(200)
+      await tab.sees(/^Allowed$/, 5000)
     })
 
     test('returns to the login form when the session ends', async () => {
@@ -207,6 +235,36 @@ describe('console: access', () => {
       assert.ok(!(await tab.textOf('main')).includes('User:admin'))
     })
 
+    test('ends the sessions on all nodes with one logout', async () => {
+      await openSecurely('topics')
+      await logInAsAdmin()
+      await tab.seesRow('orders')
+      const other = new Tab(await tab.page.context().newPage(), cluster.nodes[1]!.url)
+      await other.visit('topics')
+      await other.fill('User name', cluster.credentials.username)
+      await other.fill('Password', cluster.credentials.password)
+      await other.press('Log in')
+      await other.seesRow('orders')
+      await tab.press('Log out')
+      await tab.sees('You are logged out on every node')
+      await other.page.getByLabel('Password').waitFor()
+      await logInAsAdmin()
+      process.kill(cluster.nodes[2]!.pid, 'SIGSTOP')
+      try {
+        await tab.press('Log out')
+        await tab.sees('Node 3 did not respond')
+        await tab.sees('You may still be logged in there.')
+      } finally {
+        process.kill(cluster.nodes[2]!.pid, 'SIGCONT')
+      }
+      await until('node 3 is back', () =>
+        cluster.run(['cluster', 'health']).then(
+          () => true,
+          () => false,
+        ),
+      )
+    })
+
     test('decodes and searches records with the schemas of the registry', async () => {
       await openSecurely('topics/orders')
       await logInAsAdmin()
@@ -225,7 +283,7 @@ describe('console: access', () => {
       await tab.page.reload()
       await tab.seesRow('9007199254740993')
       await tab.seesRow('"reason"', '"late"')
-      await tab.seesRow(/00 ?00 ?00 ?00 ?09 ?02/)
+      await tab.seesRow('unknown schema 9', /00 ?00 ?00 ?00 ?09 ?02/)
       await tab.assertAccessible()
       await search('value.id = 9007199254740993')
       await tab.sees(/^1 match\./)
@@ -240,6 +298,22 @@ describe('console: access', () => {
       await tab.press('Isolate node 3')
       await tab.seesRow(/Lost records\s*0/, /[1-9]\d* read back/)
     })
+  })
+
+  it("asks for the user's own properties file outside `odradek dev`", async () => {
+    const secured = await startSecuredCluster(['admin'])
+    try {
+      await openTab(`${secured.nodes[0]!.url}/`)
+      await tab.visit('topics')
+      await logIn('admin', 'secret')
+      await tab.press('Create topic')
+      await tab.fill('Name', 'pasted')
+      await tab.fill('Your client properties file', '/etc/my.properties')
+      await tab.sees('--command-config /etc/my.properties')
+      await tab.close()
+    } finally {
+      await secured.stop()
+    }
   })
 
   it('explains what is disabled on a public address without login and TLS', async () => {

@@ -498,6 +498,8 @@ describe('console', () => {
           () => worker.output,
           () => worker.output.includes('sent to user@example.com'),
         )
+        await tab.sees('No failed jobs')
+        await tab.page.getByLabel('Show replayed and discarded jobs').click()
         await tab.seesRow('mails-0 · 0', 'Replayed')
         await tab.press('Pause')
         await tab.press('Pause')

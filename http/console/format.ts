@@ -1,6 +1,7 @@
 /** Formats numbers, sizes, durations and times. An unknown value is shown as a dash, never as 0. */
 import { commandOf } from '../../base/shell-command.ts'
 import { durationText } from '../../base/units.ts'
+import type { Connection } from '../api/common.ts'
 import { escapeOf, splitInvisible } from '../api/display.ts'
 
 export const UNKNOWN = '–'
@@ -103,13 +104,29 @@ export function withoutFieldNames(message: string): string {
   })
 }
 
-/** These commands run on a node, and read its files. */
-const LOCAL_COMMANDS = ['odradek doctor', 'odradek service', 'odradek node drain']
+/**
+ * Parses one `name=value` or `name: value` per line. A colon without a space after it belongs to
+ * the name if an equals sign follows. The value of a line without a separator is null.
+ */
+export function pairsOf(text: string): { name: string; value: string | null }[] {
+  const lines = text.split('\n').filter((line) => line.trim() !== '')
+  return lines.map((line) => {
+    const at = line.search(line.includes('=') || line.includes(': ') ? /=|: / : ':')
+    if (at < 0) return { name: line.trim(), value: null }
+    return { name: line.slice(0, at).trim(), value: line.slice(at + 1).trim() }
+  })
+}
+
+/** These commands do not connect to brokers, or take their settings from a file that they name. */
+const LOCAL_COMMAND = /^odradek (dev|doctor \S+|service|node drain)( |$)/
+const COMMAND = /^(npx )?odradek /
 
 /** Adds the options that reach the cluster, if `code` is a command that connects to one. */
-export function withConnection(code: string, options: readonly string[]): string {
-  const isLocal = LOCAL_COMMANDS.some((name) => code.startsWith(name))
-  if (!code.startsWith('odradek ') || isLocal || options.length === 0) return code
+export function withConnection(code: string, connection: Connection): string {
+  const { registry } = connection
+  const usesRegistry = registry !== undefined && code.startsWith('odradek schema ')
+  const options = [...connection.options, ...(usesRegistry ? ['--registry', registry] : [])]
+  if (!COMMAND.test(code) || LOCAL_COMMAND.test(code) || options.length === 0) return code
   const added = commandOf(options[0]!, [], options.slice(1))
   // Only names may follow `--`. Quoted words are skipped, because a name may contain it.
   const end = [...code.matchAll(/\\.|'[^']*'|"[^"]*"| --(?= )/g)].find(([word]) => word === ' --')

@@ -111,7 +111,7 @@ describe('console: outcomes', () => {
       await tab.sees('Done: Stop delivering')
       await tab.visit('queues')
       await tab.seesRow('workers', 'Paused')
-      await tab.visit('groups/workers/failed')
+      await tab.visit('groups/workers/failed?handled=true')
       await tab.sees('Replayed or discarded')
       await tab.visit('groups/workers/keys')
       await tab.seesRow('mails', '500')

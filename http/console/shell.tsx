@@ -25,7 +25,8 @@ import { closeDialog, Overlays, openDialog, toast } from './ui/dialog.tsx'
 import { FINDINGS_POLL_MS, findings, rowsOf } from './ui/findings.tsx'
 import { Brand, Icon, IconButton } from './ui/icon.tsx'
 import { Empty, Page } from './ui/layout.tsx'
-import { Badge, connectionOptions, Text } from './ui/text.tsx'
+import { OtherFailure } from './ui/resource.tsx'
+import { Badge, connection, Text } from './ui/text.tsx'
 
 const CONNECTION_POLL_MS = 30_000
 
@@ -68,6 +69,7 @@ export function Shell({ session }: { session: Session }) {
         <SidebarFoot session={session} />
       </header>
       <main ref={main} tabIndex={-1}>
+        <OtherFailure />
         <CurrentPage key={pageKey} section={section} name={name} />
       </main>
       <Overlays />
@@ -79,8 +81,8 @@ export function Shell({ session }: { session: Session }) {
 function Connection() {
   const { data } = useResource('connection', {}, CONNECTION_POLL_MS)
   useEffect(() => {
-    connectionOptions.value = data?.options ?? []
-  }, [data?.options.join()])
+    connection.value = data ?? { options: [] }
+  }, [JSON.stringify(data)])
   return null
 }
 
@@ -105,7 +107,7 @@ function FindingCount() {
 
 function SidebarFoot({ session }: { session: Session }) {
   const logOut = () =>
-    call('logout', {}).then(
+    call('logout', { everywhere: true }).then(
       (next) => {
         currentSession.value = next
       },

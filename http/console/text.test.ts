@@ -10,6 +10,7 @@ import {
   count,
   dateTime,
   duration,
+  pairsOf,
   parseInteger,
   parseNumber,
   UNKNOWN,
@@ -28,6 +29,20 @@ describe('console/text', () => {
   it('keeps 64-bit integers exact', () => {
     assert.equal(count('9007199254740993'), '9,007,199,254,740,993')
     assert.equal(laidOut('{"a":9007199254740993}', false), '{"a": 9007199254740993}')
+  })
+
+  it('splits a header at its first equals sign, or at a colon as in HTTP', () => {
+    for (const [line, name, value] of [
+      ['Content-Type: x', 'Content-Type', 'x'],
+      ['Content-Type:x', 'Content-Type', 'x'],
+      ['Content-Type: text/plain; charset=utf-8', 'Content-Type', 'text/plain; charset=utf-8'],
+      ['ce:type=a: b', 'ce:type', 'a: b'],
+      ['ce:type: a', 'ce:type', 'a'],
+      ['url = http://a/?b=c', 'url', 'http://a/?b=c'],
+      ['flag', 'flag', null],
+    ] as const) {
+      assert.deepEqual(pairsOf(line), [{ name, value }])
+    }
   })
 
   it('shows an unknown value differently from zero', () => {
@@ -95,14 +110,27 @@ describe('console: commands in advice', () => {
       fc.property(name, name, (group, topic) => {
         const command = (more: readonly string[]) =>
           commandOf('odradek group reset', [group], [`--topic=${topic}`, ...more])
-        assert.equal(withConnection(command([]), options), command(options))
+        assert.equal(withConnection(command([]), { options }), command(options))
       }),
     )
   })
 
   it('stay as they are if they run on a node', () => {
-    for (const code of ['odradek doctor FILE', 'odradek node drain', 'retention.ms']) {
-      assert.equal(withConnection(code, options), code)
+    for (const code of [
+      'odradek doctor FILE',
+      'odradek node drain',
+      'odradek dev',
+      'retention.ms',
+    ]) {
+      assert.equal(withConnection(code, { options }), code)
     }
+  })
+
+  it('get the registry only if they use it', () => {
+    const completed = (code: string) =>
+      withConnection(code, { options: ['-b', 'a:1'], registry: 'http://a' })
+    assert.equal(completed('odradek schema list'), 'odradek schema list -b a:1 --registry http://a')
+    assert.equal(completed('odradek doctor'), 'odradek doctor -b a:1')
+    assert.equal(completed('npx odradek produce a b'), 'npx odradek produce a b -b a:1')
   })
 })

@@ -1,6 +1,7 @@
 /** Decodes one key, value or header value, as far as a filter or the display needs it. */
 import { isUtf8 } from 'node:buffer'
 import { parse } from 'lossless-json'
+import { unframe } from '../../libraries/schemas/framing.ts'
 import { printJson } from '../../libraries/schemas/json-text.ts'
 import { fieldsOf } from '../../libraries/schemas/protobuf/wire.ts'
 import type { Decoded } from '../../libraries/schemas/topic-json.ts'
@@ -157,6 +158,7 @@ export class Content {
     const format = structured?.format ?? this.#plainFormat()
     const shownBytes = isFull ? bytes.length : LISTED_CHARACTERS_MAX
     const whole = format === 'hex' ? bytes.toString('hex', 0, shownBytes) : this.searchText
+    const unknownSchema = format === 'hex' ? this.#unknownSchema() : undefined
     const isTruncated = !isFull && whole.length > LISTED_CHARACTERS_MAX
     return {
       format,
@@ -169,9 +171,19 @@ export class Content {
       type: structured?.type,
       subject: structured?.place?.subject,
       version: structured?.place?.version,
+      unknownSchema,
       error: this.#failure ?? this.#error,
       bytes: isFull ? bytes.toString('base64') : undefined,
     }
+  }
+
+  /** Other binary data can start like a frame too, so searches still read these bytes. */
+  #unknownSchema(): string | undefined {
+    if (this.#decoder !== 'auto' || this.#schema !== undefined || this.reading) return undefined
+    const key = unframe(this.#bytes, 'value', [])?.key
+    if (key === undefined || Number(key) <= 0) return undefined
+    this.#error ??= `The data starts with the schema ID ${key}, but no such schema was found`
+    return String(key)
   }
 
   #plainFormat(): 'json' | 'text' | 'hex' {

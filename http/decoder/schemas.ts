@@ -146,6 +146,9 @@ export class Schemas {
       const { key } = framed
       const chosen = (found: Found | undefined): Result => {
         const schema = found && registered(found)
+        if (found !== undefined && schema === undefined && framed.isInHeader) {
+          return orFile(unusable(`schema ${key}`, new Error('the registry has no such schema')))
+        }
         return schema && found.isExpected ? schema : orFile(schema)
       }
       if (!registry.has(key)) {

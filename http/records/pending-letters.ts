@@ -1,6 +1,8 @@
 /** Finds the dead letters of a share group that have been neither replayed nor discarded. */
 
 import { counted } from '../../base/units.ts'
+import type { ReplayProgress } from '../../base/wire/queue/replay-progress.ts'
+import { levelOfRecords } from '../../kafka/metadata/image/features.ts'
 import { lookUpRanges } from '../../libraries/client/admin/offset-lookup.ts'
 import { ReplayMarks } from '../../libraries/client/admin/replay.ts'
 import { isLetterOf } from '../../libraries/client/admin/verify-letters.ts'
@@ -10,12 +12,18 @@ import { adminRequests } from '../cluster/admin-requests.ts'
 import { deadLetterTopicOf } from '../cluster/group-queries.ts'
 import { findGroup } from '../cluster/groups.ts'
 import type { UserCluster } from '../cluster/user-cluster.ts'
-import { HttpError } from '../server/errors.ts'
+import { HttpError, invalidRequest } from '../server/errors.ts'
 import type { ApiContext } from '../server/handlers.ts'
 import type { RecordReader } from './record-reader.ts'
+import { expectStorable } from './replay.ts'
 
 /** Beyond these limits, every record of a dead-letter partition counts as a failed job. */
 const SCANNED = { matchesMax: 10_000, bytesMax: 16 * 1024 * 1024, durationMsMax: 30_000 }
+
+/** The level of `odradek.version` from which coordinators merge the marks of keys. */
+const KEY_MARKS_LEVEL = 6
+/** Bounds the search for handled letters at the start of a range. */
+const CLOSED_RECORDS_MAX = 1000
 
 export interface CountedRange {
   readonly range: LetterRange
@@ -28,8 +36,15 @@ export class PendingLetters {
   readonly #reader: RecordReader
   readonly #context: ApiContext
   readonly #group: string
+  /** If set, only the letters with this key are selected. */
+  readonly key: Buffer | undefined
 
-  constructor(reader: RecordReader, context: ApiContext, group: string) {
+  /** Throws HttpError if the cluster cannot store the marks of a key. */
+  constructor(reader: RecordReader, context: ApiContext, group: string, key?: string) {
+    if (key !== undefined && levelOfRecords(context.cluster.image) < KEY_MARKS_LEVEL) {
+      throw invalidRequest('Selecting jobs by key needs `odradek cluster finalize` first')
+    }
+    this.key = key === undefined ? undefined : Buffer.from(key)
     this.#reader = reader
     this.#context = context
     this.#group = group
@@ -93,6 +108,7 @@ export class PendingLetters {
           next = raw!.offset + 1
           const isOwn = isLetterOf(originOf(raw!), { queue, group: this.#group })
           if (!isOwn || raw!.offset >= end || progress.has(raw!.offset, raw!.key)) continue
+          if (this.key !== undefined && raw!.key?.equals(this.key) !== true) continue
           offsets.push(raw!.offset)
           timesMs.push(raw!.timestampMs)
         }
@@ -120,6 +136,38 @@ export class PendingLetters {
       if (count > 0) results.push({ range, count, isExact: unread === 0 })
     }
     return results
+  }
+
+  /**
+   * Marks the selected letters of the ranges, or only the first offset of each if `isSingle`. A dry
+   * run only checks that it could.
+   */
+  async discard(found: readonly CountedRange[], dryRun: boolean, isSingle = false): Promise<void> {
+    const changes: (readonly [ReplayMarks, ReplayProgress])[] = []
+    for (const { range } of found) {
+      const marks = this.marksOf(range)
+      const [before, end] = [await marks.read(), Number(range.toOffset)]
+      const below = this.key ? before.withKeyBelow(this.key, end) : before.withAllBelow(end)
+      const progress = isSingle ? before.with(Number(range.fromOffset)) : below
+      expectStorable(this.#context, marks, progress)
+      changes.push([marks, progress])
+    }
+    if (dryRun) return
+    for (const [marks, progress] of changes) await marks.write(progress)
+    if (isSingle || this.key) await this.closeGaps(found[0]?.range.topic)
+  }
+
+  /** Moves the progress up to the first pending letter of any key, which keeps it small. */
+  async closeGaps(topic: string | undefined): Promise<void> {
+    const all = new PendingLetters(this.#reader, this.#context, this.#group)
+    if (topic === undefined || !this.#context.permissions.allows('read', 'topic', topic)) return
+    for (const range of (await all.ranges(topic)) ?? []) {
+      const marks = this.marksOf(range)
+      if (!this.#context.permissions.allows('read', 'group', marks.groupId)) continue
+      const { offsets, next, progress } = await all.first(range, 1, CLOSED_RECORDS_MAX)
+      const end = offsets[0] ?? next
+      if (end > Number(range.fromOffset)) await marks.write(progress.withAllBelow(end))
+    }
   }
 
   /** Shortens the ranges to the `limit` oldest letters of all partitions together. */
@@ -151,12 +199,19 @@ const byQueue = (ranges: readonly CountedRange[]) => [
 ]
 
 /** Returns a text such as `2 failed jobs of queue a and up to 5 failed jobs of queue b`. */
-export function lettersText(ranges: readonly CountedRange[]): string {
+export function lettersText(ranges: readonly CountedRange[], key?: string): string {
   const parts = byQueue(ranges).map(([queue, own]) => {
     return `${isExact(own) ? '' : 'up to '}${counted(totalOf(own), 'failed job')} of queue ${queue}`
   })
-  return parts.join(' and ') || '0 failed jobs'
+  const selection = key === undefined ? '' : ` with the key ${JSON.stringify(key)}`
+  return (parts.join(' and ') || '0 failed jobs') + selection
 }
+
+/** Returns the options with which a command selects the same letters. */
+export const selectionOptions = (group: string, key?: string): string[] => [
+  `--group=${group}`,
+  ...(key === undefined ? [] : [`--key=${key}`]),
+]
 
 /** Returns one command for each queue. Its end offsets leave out the jobs that fail later. */
 export function lettersCommand(

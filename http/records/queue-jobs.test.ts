@@ -70,6 +70,48 @@ describe('http/records/queue-jobs', () => {
     assert.deepEqual(states.sort(), ['large true', 'large true', 'small false'])
   })
 
+  it('lists, replays and discards by key or singly, and leaves the other jobs', async () => {
+    const { api } = cluster.nodes[0]!
+    const [group, queue] = ['tenants', 'k']
+    const queues = await startQueues(cluster, group, [queue])
+    const topic = (await api.call('group', { group })).deadLetterTopics![0]!
+    const keys = ['a', 'b', '7', 'a', 'ab', 'b', 'a', '7.0']
+    for (const key of keys) await queues.fail(queue, [group, 'others'], key)
+    const pending = async (key?: string, limit?: number) => {
+      const { jobs } = await api.call('failedJobs', { topic, group, key, limit, pending: true })
+      return jobs.map(({ record }) => record.key!.text).sort()
+    }
+    assert.deepEqual([await pending('a'), await pending('7')], [['a', 'a', 'a'], ['7']])
+    const { plan } = await api.call('discardJobs', { group, key: 'b', dryRun: true })
+    await queues.fail(queue, [group], 'b')
+    await api.call('discardJobs', { group, key: 'b', plan })
+    assert.equal((await api.call('replayQueue', { group, key: 'a' })).summary, 'Replayed 3 jobs.')
+    assert.deepEqual(await queues.valuesFrom(queue, 17), [0, 6, 12])
+    await api.call('discardJobs', { group, topic, job: { partition: 0, offset: '14' } })
+    assert.deepEqual(
+      [await pending(), await pending(undefined, 2)],
+      [
+        ['7', 'ab', 'b'],
+        ['ab', 'b'],
+      ],
+    )
+    const listed = (await api.call('queues', { search: group })).items[0]!
+    assert.deepEqual([listed.failedAtMost, listed.isFailedExact], ['3', true])
+    assert.equal(await (await DeadLetters.of(cluster.client(), queue, { group }))!.count(), 3)
+    await api.call('discardJobs', { group })
+    assert.deepEqual(await pending(), [])
+  })
+
+  it('keeps a job that a replay by key has left out', async () => {
+    const { api } = cluster.nodes[0]!
+    const group = 'clashing'
+    const queues = await startQueues(cluster, group, ['l'])
+    await queues.fail('l', [group, group], 'key', 0, [{ key: ID_HEADER, value: Buffer.from('id') }])
+    await queues.fail('l', [group])
+    assert.equal((await api.call('replayQueue', { group, key: 'key' })).failed, 1)
+    assert.equal((await api.call('queueJobs', { group })).failed, 1)
+  })
+
   it('discards and replays only the previewed jobs, in order', async () => {
     const { api } = cluster.nodes[0]!
     const group = 'mailers'

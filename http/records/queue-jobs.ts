@@ -6,9 +6,16 @@ import type { LetterRange } from '../api/groups.ts'
 import { adminRequests } from '../cluster/admin-requests.ts'
 import { pauseOf } from '../cluster/group-queries.ts'
 import { findGroup } from '../cluster/groups.ts'
-import { expectPermission, planOutdated } from '../server/errors.ts'
+import { invalidRequest, planOutdated } from '../server/errors.ts'
 import type { Handlers } from '../server/handlers.ts'
-import { lettersCommand, lettersText, PendingLetters, totalOf } from './pending-letters.ts'
+import {
+  lettersCommand,
+  lettersText,
+  PendingLetters,
+  selectionOptions,
+  totalOf,
+} from './pending-letters.ts'
+import { deleteQueue } from './queue-deletion.ts'
 import type { RecordReader } from './record-reader.ts'
 
 const LONGEST_KEYS = 20
@@ -29,6 +36,8 @@ export const queueJobHandlers = (reader: RecordReader): Handlers => ({
     const failed = ranges && totalOf(await letters.count(ranges))
     return { ...sums, failed, ...pauseOf(context.cluster.node, { group, topics }) }
   },
+
+  deleteQueue: (request, context) => deleteQueue(reader, request, context),
 
   async queueKeys({ group }, { cluster }) {
     const items = []
@@ -64,27 +73,31 @@ export const queueJobHandlers = (reader: RecordReader): Handlers => ({
     }
   },
 
-  async discardJobs({ group, topic, plan, dryRun = false }, context) {
-    const { cluster } = context
-    const letters = new PendingLetters(reader, context, group)
-    const current = await letters.expectRanges(topic)
+  async discardJobs({ group, topic, key, job, plan, dryRun = false }, context) {
+    if (job !== undefined && topic === undefined) throw invalidRequest('`job` needs `topic`')
+    // Only its letter shows to which queue a single job belongs.
+    if (job !== undefined) context.cluster.topic(topic!, 'read')
+    const letters = new PendingLetters(reader, context, group, key)
+    const all = await letters.expectRanges(topic)
+    const current = job === undefined ? all : around(all, job.partition, Number(job.offset))
     const found = await letters.count(plan === undefined ? current : within(current, plan))
-    const ranges = found.map(({ range }) => range)
-    for (const range of ranges) {
-      expectPermission(cluster.permissions, 'read', 'group', letters.marksOf(range).groupId)
-    }
-    for (const range of dryRun ? [] : ranges) {
-      const marks = letters.marksOf(range)
-      await marks.write((await marks.read()).withAllBelow(Number(range.toOffset)))
-    }
+    await letters.discard(found, dryRun, job !== undefined)
+    const options = selectionOptions(group, key)
     return {
       isApplied: !dryRun && found.length > 0,
-      summary: `Discard ${lettersText(found)}.`,
-      command: lettersCommand(cluster, 'discard', found, [`--group=${group}`]),
-      plan: ranges,
+      summary: `Discard ${lettersText(found, key)}.`,
+      command: job ? '' : lettersCommand(context.cluster, 'discard', found, options),
+      plan: found.map(({ range }) => range),
     }
   },
 })
+
+function around(ranges: readonly LetterRange[], partition: number, offset: number): LetterRange[] {
+  return ranges
+    .filter((range) => range.partition === partition)
+    .filter(({ fromOffset, toOffset }) => Number(fromOffset) <= offset && offset < Number(toOffset))
+    .map((range) => ({ ...range, fromOffset: `${offset}`, toOffset: `${offset + 1}` }))
+}
 
 /** Leaves out the letters that have arrived since the preview. */
 function within(current: readonly LetterRange[], previewed: readonly LetterRange[]): LetterRange[] {

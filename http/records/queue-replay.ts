@@ -9,7 +9,7 @@ import type { RequestOf } from '../api/routes.ts'
 import { adminRequests } from '../cluster/admin-requests.ts'
 import { asConflict, HttpError } from '../server/errors.ts'
 import type { ApiContext } from '../server/handlers.ts'
-import { lettersCommand, lettersText, PendingLetters } from './pending-letters.ts'
+import { lettersCommand, lettersText, PendingLetters, selectionOptions } from './pending-letters.ts'
 import type { RecordReader } from './record-reader.ts'
 import { replayInOrder } from './replay.ts'
 
@@ -19,10 +19,10 @@ const STEP_RECORDS_MAX = 250
 
 export async function replayQueue(
   reader: RecordReader,
-  { group, topic, limit, plan: given, ...options }: RequestOf<'replayQueue'>,
+  { group, topic, key, limit, plan: given, ...options }: RequestOf<'replayQueue'>,
   context: ApiContext,
 ): Promise<QueueReplay> {
-  const letters = new PendingLetters(reader, context, group)
+  const letters = new PendingLetters(reader, context, group, key)
   const all = given ? [] : await letters.expectRanges(topic)
   const found = await (limit === undefined ? letters.count(all) : letters.oldest(all, limit))
   const ranges = found.map(({ range }) => range)
@@ -31,12 +31,15 @@ export async function replayQueue(
     await expectReplayable(adminRequests(context.cluster), { queue, group }, 0).catch(
       asConflict('REPLAY_REJECTED'),
     )
-  const flags = [`--group=${group}`, ...(options.allowUnverified ? ['--allow-unverified'] : [])]
+  const flags = [
+    ...selectionOptions(group, key),
+    ...(options.allowUnverified ? ['--allow-unverified'] : []),
+  ]
   const command = lettersCommand(context.cluster, 'replay', found, flags)
   const { jobs, next } = await step(reader, letters, plan, options, context)
   if (options.dryRun) {
     const scope = found.length > 1 ? 'one partition after another, each ' : ''
-    const summary = `Replay ${lettersText(found)}, ${scope}in the order in which they failed.`
+    const summary = `Replay ${lettersText(found, key)}, ${scope}in the order in which they failed.`
     return { isApplied: false, summary, command, jobs, plan, failed: 0 }
   }
   const { replayed, skipped, failed, firstError } = next
@@ -65,6 +68,7 @@ async function step(
     reader,
     { topic, jobs: wanted, ...options },
     context,
+    plan.failed === 0 ? letters.key : undefined,
   )
   if (options.dryRun) return { jobs, next: plan }
   if (stoppedAt === 0) {
@@ -75,13 +79,14 @@ async function step(
   const errors = done.flatMap(({ error }) => error ?? [])
   const failed = plan.failed + errors.length
   const fromOffset = stoppedAt === undefined ? next : offsets[stoppedAt]!
-  if (failed === 0) {
+  if (failed === 0 && letters.key === undefined) {
     // Closing the gaps that the letters of other queues leave keeps the progress small.
     const marks = letters.marksOf(range)
     await marks.write((await marks.read()).withAllBelow(fromOffset))
   }
   const left =
     fromOffset < Number(range.toOffset) ? [{ ...range, fromOffset: `${fromOffset}` }] : []
+  if (letters.key && left.length + others.length === 0) await letters.closeGaps(topic)
   return {
     jobs: done,
     next: {

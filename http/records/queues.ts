@@ -1,10 +1,8 @@
 /** Lists queues, and reads and replays the failed jobs in their dead-letter topics (KIP-1191). */
 
 import { counted } from '../../base/units.ts'
-import type { ReplayProgress } from '../../base/wire/queue/replay-progress.ts'
 import { ReplayMarks } from '../../libraries/client/admin/replay.ts'
-import type { FailedJob, GroupSummary } from '../api/groups.ts'
-import type { TopicRecord } from '../api/records.ts'
+import type { GroupSummary } from '../api/groups.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
 import { adminRequests } from '../cluster/admin-requests.ts'
 import {
@@ -17,32 +15,27 @@ import { listGroups } from '../cluster/groups.ts'
 import { int64Of, sumOf } from '../cluster/lists.ts'
 import { logSizes } from '../cluster/log-sizes.ts'
 import { settled } from '../cluster/retries.ts'
-import { nodeUnion, type UserCluster } from '../cluster/user-cluster.ts'
+import { nodeUnion } from '../cluster/user-cluster.ts'
 import { HttpError } from '../server/errors.ts'
 import { Lanes } from '../server/fair-shares.ts'
 import type { ApiContext, Handlers } from '../server/handlers.ts'
-import { readPage } from './browse.ts'
+import { listFailedJobs } from './failed-jobs.ts'
+import { PendingLetters, totalOf } from './pending-letters.ts'
 import { queueJobHandlers } from './queue-jobs.ts'
 import { replayQueue } from './queue-replay.ts'
 import type { RecordReader } from './record-reader.ts'
-import { HEADER_PREFIX, replayInOrder } from './replay.ts'
+import { replayInOrder } from './replay.ts'
 
 export function queueHandlers(reader: RecordReader): Handlers {
   // A page polls one list for each queue, so a user's lists take turns instead of being rejected.
   const lists = new Lanes(1)
   return {
     ...queueJobHandlers(reader),
-    queues: listQueues,
+    queues: (request, context) => listQueues(reader, request, context),
     replayQueue: (request, context) => replayQueue(reader, request, context),
 
-    async failedJobs({ group, ...request }, context) {
-      const filter =
-        group === undefined ? '' : `header.${HEADER_PREFIX}group = ${JSON.stringify(group)}`
-      const { records, end } = await lists.run(context.account, () =>
-        readPage(reader, { ...request, filter }, context, { isSearch: false }),
-      )
-      return { jobs: await withReplays(reader, records.map(jobOf), request.topic, context), end }
-    },
+    failedJobs: (request, context) =>
+      lists.run(context.account, () => listFailedJobs(reader, request, context)),
 
     async replayJobs({ topic, jobs, ...options }, context) {
       const { jobs: results } = await replayInOrder(reader, { topic, jobs, ...options }, context)
@@ -65,6 +58,7 @@ export function queueHandlers(reader: RecordReader): Handlers {
 }
 
 async function listQueues(
+  reader: RecordReader,
   request: RequestOf<'queues'>,
   context: ApiContext,
 ): Promise<ResponseOf<'queues'>> {
@@ -82,6 +76,7 @@ async function listQueues(
     )
     const count =
       logs.length === 0 ? null : sumOf(logs.map((log) => log && log.endOffset - log.startOffset))
+    const pending = count ? await unmarked(reader, context, summary, sizes) : undefined
     const keepsDeadLetters =
       deadLetterTopic !== null ||
       logs.length > 0 ||
@@ -92,20 +87,29 @@ async function listQueues(
       deadLetterTopic,
       keepsDeadLetters,
       deadLetters: int64Of(count),
-      failedAtMost: int64Of(count && Math.min(count, await unmarked(cluster, summary, sizes))),
+      failedAtMost: int64Of(count && Math.min(count, pending!.count)),
+      isFailedExact: count === 0 || pending?.isExact === true,
     }
   })
   const unreachableNodes = nodeUnion(groups.unreachableNodes, sizes.unreachableNodes)
   return { items: await Promise.all(items), total: groups.total, unreachableNodes }
 }
 
-/** Counts the offsets that the group's replay progress does not cover, without reading records. */
+const UNKNOWN = { count: Infinity, isExact: false }
+
+/**
+ * Counts the offsets that the group's replay progress does not cover. It reads records only if
+ * letters have been marked by key, because those marks have no offsets.
+ */
 async function unmarked(
-  cluster: UserCluster,
+  reader: RecordReader,
+  context: ApiContext,
   { group, topics }: GroupSummary,
   sizes: Awaited<ReturnType<typeof logSizes>>,
-): Promise<number> {
+): Promise<{ count: number; isExact: boolean }> {
+  const { cluster } = context
   let count = topics.length === 0 ? Infinity : 0
+  let hasKeys = false
   for (const queue of topics) {
     const topic = deadLetterTopicOf(cluster.node, group, cluster.permissions, queue)
     if (topic === null) continue
@@ -114,68 +118,16 @@ async function unmarked(
       if (!log || log.startOffset === log.endOffset) continue
       const source = { topic: queue, group }
       const marks = new ReplayMarks(adminRequests(cluster), { topic, partition }, source)
-      if (!cluster.permissions.allows('describe', 'group', marks.groupId)) return Infinity
+      if (!cluster.permissions.allows('describe', 'group', marks.groupId)) return UNKNOWN
       const progress = await settled(marks.read())
-      if (progress instanceof HttpError) return Infinity
+      if (progress instanceof HttpError) return UNKNOWN
+      hasKeys ||= progress.hasKeys
       count += progress.countOthers(log.startOffset, log.endOffset)
     }
   }
-  return count
-}
-
-type HeaderLookup = (name: string) => string | undefined
-
-const integerIn = (text: string | undefined): number | null =>
-  text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : null
-
-function sourceOf(header: HeaderLookup): FailedJob['source'] {
-  const topic = header('topic')
-  const partition = integerIn(header('partition'))
-  const offset = integerIn(header('offset'))
-  if (topic === undefined || partition === null || offset === null) return null
-  return { topic, partition, offset: String(offset) }
-}
-
-function jobOf(record: TopicRecord): FailedJob {
-  const header: HeaderLookup = (name) =>
-    record.headers.findLast((one) => one.name === HEADER_PREFIX + name)?.value?.text
-  return {
-    record,
-    group: header('group') ?? null,
-    source: sourceOf(header),
-    deliveryCount: integerIn(header('delivery.count')),
-    message: header('message') ?? null,
-    isReplayed: null,
-  }
-}
-
-function withReplays(
-  reader: RecordReader,
-  jobs: readonly FailedJob[],
-  topic: string,
-  context: ApiContext,
-): Promise<FailedJob[]> {
-  const { cluster } = context
-  const reads = new Map<string, Promise<ReplayProgress | HttpError>>()
-  const withReplay = async (job: FailedJob) => {
-    const { group, source, record } = job
-    if (group === null || source === null) return job
-    const marks = new ReplayMarks(
-      adminRequests(cluster),
-      { ...record, topic },
-      { ...source, group },
-    )
-    if (!cluster.permissions.allows('describe', 'group', marks.groupId)) return job
-    const key = `${record.partition} ${marks.groupId}`
-    const progress = await reads.getOrInsertComputed(key, () => settled(marks.read()))
-    if (progress instanceof HttpError) return job
-    const isReplayed = progress.has(Number(record.offset), null)
-    if (isReplayed || !progress.hasKeys) return { ...job, isReplayed }
-    // A listed record has only the decoded beginning of its key.
-    const { partition, offset } = record
-    const found = await settled(reader.readOne({ topic, partition, offset }, context, 'raw'))
-    if (found instanceof HttpError) return job
-    return { ...job, isReplayed: progress.has(Number(offset), found.match.raw!.key) }
-  }
-  return Promise.all(jobs.map(withReplay))
+  const letters = new PendingLetters(reader, context, group)
+  const found =
+    hasKeys && (await settled(letters.expectRanges().then((ranges) => letters.count(ranges))))
+  if (!found || found instanceof HttpError) return { count, isExact: count === 0 }
+  return { count: totalOf(found), isExact: found.every(({ isExact }) => isExact) }
 }

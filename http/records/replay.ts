@@ -27,17 +27,22 @@ export const HEADER_PREFIX = '__dlq.errors.'
 
 type Outcome = Omit<Replay['jobs'][number], 'partition' | 'offset'>
 
+/** Adds the mark of one letter. */
+type Mark = (before: ReplayProgress) => ReplayProgress
+
 const failed = (error: string): Outcome => ({ target: null, isSkipped: false, error })
 
 /**
  * Replays one job at a time in log order, so that jobs with the same key keep their order. For the
  * same reason, it stops at an error that is not the fault of the letter. `stoppedAt` is the
- * position of that job in log order.
+ * position of that job in log order. `wholeKey` says that the jobs are the oldest pending ones with
+ * this key, so that one mark can stand for all of them until a job is left out.
  */
 export async function replayInOrder(
   reader: RecordReader,
   { topic, jobs, ...options }: RequestOf<'replayJobs'>,
   context: ApiContext,
+  wholeKey?: Buffer,
 ): Promise<{ jobs: Replay['jobs']; stoppedAt: number | undefined }> {
   context.cluster.topic(topic, 'read')
   const distinct = Map.groupBy(jobs, ({ partition, offset }) => `${partition}/${BigInt(offset)}`)
@@ -48,14 +53,19 @@ export async function replayInOrder(
   const origins = new OriginChecks(context, topic)
   const outcomes = new Map<object, Outcome>()
   let stoppedAt: number | undefined
+  let key = wholeKey
   for (const [at, job] of inLogOrder.entries()) {
+    const offset = Number(job.offset)
+    const mark: Mark = (before) =>
+      key ? before.withKeyBelow(key, offset + 1) : before.with(offset)
     const found = await settled(
-      replay(reader, origins, { topic, ...job }, context, options).catch(
+      replay(reader, origins, { topic, ...job }, context, options, mark).catch(
         asConflict('REPLAY_REJECTED'),
       ),
     )
     const isFailed = found instanceof HttpError
     outcomes.set(job, isFailed ? failed(found.message) : found)
+    if (isFailed || found.error !== null) key = undefined
     if (!isFailed || (found.status < 500 && found.status !== 429)) continue
     stoppedAt = at
     break
@@ -73,6 +83,7 @@ async function replay(
   address: { readonly topic: string; readonly partition: number; readonly offset: string },
   context: ApiContext,
   { dryRun = false, allowUnverified = false }: Omit<RequestOf<'replayJobs'>, 'topic' | 'jobs'>,
+  mark: Mark,
 ): Promise<Outcome> {
   const letter = (await reader.readOne(address, context, 'raw')).match.raw!
   const origin = originOf(letter)
@@ -85,7 +96,7 @@ async function replay(
   const letterOffset = Number(address.offset)
   if (progress.has(letterOffset, letter.key)) return { target: null, isSkipped: true, error: null }
   await origins.expectGenuine(origin)
-  expectStorable(context, marks, progress.with(letterOffset))
+  expectStorable(context, marks, mark(progress))
   const queue: QueueAccess = {
     partitionCount: context.cluster.topic(topic, 'write').partitions.length,
     async read({ partition, offset }, isolation) {
@@ -111,7 +122,7 @@ async function replay(
     produce: async () => [await produceRecord(context.cluster, { topic, partition }, job)],
     async mark(keptOffsets) {
       if (keptOffsets.length > 0) return false
-      failure = await settled(marks.read().then((now) => marks.write(now.with(letterOffset))))
+      failure = await settled(marks.read().then((now) => marks.write(mark(now))))
       return failure === undefined
     },
   }
@@ -133,12 +144,16 @@ async function replay(
 }
 
 /** Throws if the progress could not be stored, which must be known before a job is produced. */
-function expectStorable({ cluster }: ApiContext, marks: ReplayMarks, progress: ReplayProgress) {
+export function expectStorable(
+  { cluster }: ApiContext,
+  marks: ReplayMarks,
+  progress: ReplayProgress,
+) {
   expectPermission(cluster.permissions, 'read', 'group', marks.groupId)
   const lengthMax = cluster.node.member.settings().number('offset.metadata.max.bytes')
   if (progress.toCommit().committedMetadata.length <= lengthMax) return
   throw invalidRequest(
-    'Too many jobs have been replayed out of order for offset.metadata.max.bytes; ' +
-      'replay the older ones first, or all of them with `odradek queue replay`',
+    'Too many jobs have been handled out of order for offset.metadata.max.bytes; ' +
+      'replay or discard the older ones first, or replay all of them with `odradek queue replay`',
   )
 }

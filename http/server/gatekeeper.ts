@@ -47,6 +47,8 @@ export interface GatekeeperDeps {
   permissionsOf(user: Subject): ClientPermissions
   /** False for a super user, and if there is no authorizer. */
   isRestricted(principal: string): boolean
+  /** Calls `endSessionsOf` on every node, and returns those that did not respond. */
+  endSessionsEverywhere(user: Subject): Promise<number[]>
 }
 
 /** The sender of a request that may proceed. */
@@ -248,11 +250,21 @@ export class Gatekeeper {
     return { session: this.#describe(request, identity), cookies }
   }
 
-  logOut(request: IncomingMessage): SessionResult {
-    this.#sessions.close(cookieOf(request, this.#cookieName) ?? '')
+  async logOut(request: IncomingMessage, fields: RequestOf<'logout'>): Promise<SessionResult> {
+    const id = cookieOf(request, this.#cookieName) ?? ''
+    const principal = fields.everywhere ? this.#sessions.use(id)?.principal : undefined
+    this.#sessions.close(id)
+    const remainingNodes =
+      principal === undefined
+        ? undefined
+        : await this.#deps.endSessionsEverywhere({ principal, host: addressOf(request) })
     const identity = this.#requiresLogin ? undefined : NOBODY
     const cookies = [`${this.#cookie(request, this.#cookieName, '')}; Max-Age=0`]
-    return { session: this.#describe(request, identity), cookies }
+    return { session: { ...this.#describe(request, identity), remainingNodes }, cookies }
+  }
+
+  endSessionsOf(principal: string): void {
+    this.#sessions.closeAllOf(principal)
   }
 
   /** Without a Path, a browser scopes the cookie to the API, even under a proxy's sub-path. */

@@ -130,7 +130,7 @@ export class Router {
     }
     const { session, cookies } = await (match.name === 'login'
       ? gatekeeper.logIn(request, fields)
-      : gatekeeper[match.name === 'logout' ? 'logOut' : 'session'](request))
+      : gatekeeper[match.name === 'logout' ? 'logOut' : 'session'](request, fields))
     if (cookies !== undefined) response.setHeader('set-cookie', cookies)
     sendResult(response, match.route, session)
   }

@@ -64,6 +64,7 @@ class TestApi implements Api {
       settings: nodeSettings({ 'log.dirs': '/d', 'http.address': '127.0.0.1:9644', ...flags }),
       clusterId: 'c',
       hasFaults: false,
+      endSessionsEverywhere: async () => [],
       isRestricted: () => 'authorizer.class.name' in flags,
       drainToken,
       authenticator: () => ({ logIn }) as unknown as Authenticator,

@@ -58,6 +58,12 @@ export class Sessions {
     return entry.identity
   }
 
+  closeAllOf(principal: string): void {
+    for (const [id, { identity }] of this.#entries) {
+      if (identity.principal === principal) this.close(id)
+    }
+  }
+
   close(id: string): void {
     this.#entries.delete(id)
   }

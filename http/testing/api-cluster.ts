@@ -89,6 +89,23 @@ export async function startApiCluster(
   }
 }
 
+/** Starts one node with ACLs. `admin` is a super user, and every password is `secret`. */
+export function startSecuredCluster(
+  users: readonly string[],
+  settings: Readonly<Record<string, string>> = {},
+): Promise<ApiCluster> {
+  return startApiCluster(1, {
+    'listener.security.protocol.map': 'PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT',
+    'sasl.enabled.mechanisms': 'SCRAM-SHA-512',
+    'sasl.first.users': users.map((one) => `SCRAM-SHA-512=[name=${one},password=secret]`).join(),
+    'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'super.users': 'User:admin',
+    'offsets.topic.num.partitions': '1',
+    'share.coordinator.state.topic.num.partitions': '1',
+    ...settings,
+  })
+}
+
 async function startNode(world: World, flags: Readonly<Record<string, string>>): Promise<ApiNode> {
   const metrics = new PrometheusMetrics(realClock, { hasProcess: false })
   const node = await Node.start(world, nodeSettings(flags), (error) => {

@@ -87,6 +87,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['node/fuzz.slow.test.ts', 'node:os', 'temporary directories for a real node'],
   ['http/scrapes.test.ts', 'node:os', 'temporary directories for a real node'],
   ['http/cluster/restricted-users.test.ts', 'node:os', 'a temporary object store'],
+  ['http/named-users.slow.test.ts', 'node:os node:stream/consumers', 'a key file, and downloads'],
   ['node/health/samples/group-census.ts', 'node:v8', 'limits that no simulation reaches'],
   ['node/metrics/node.ts', 'node:v8', 'the process limit, which simulated nodes never read'],
   ['node/metrics/source.ts', 'performance', 'the process load, which simulated nodes never read'],

@@ -18,7 +18,7 @@ const DECODERS: Readonly<Record<string, readonly [lines: number, origin: string]
   'cli/deploy/service.ts': [1, 'the code in the status of a systemd unit'],
   'cli/sql/query.ts': [5, 'DuckDB'],
   'cli/sql/sql.ts': [1, 'DuckDB'],
-  'http/console/format.ts': [1, "names of fields in the HTTP API's errors; see text.test.ts"],
+  'http/console/format.ts': [3, 'fields in errors, commands, and typed headers; see text.test.ts'],
   'http/console/ui/resource.tsx': [1, "Kafka's name of an error code, which is shown only once"],
   'kafka/config/load.ts': [2, 'names of settings in our own errors; see joined-lines.test.ts'],
   'kafka/coordinator/share/queue/ticks.ts': [1, 'the cron parser'],

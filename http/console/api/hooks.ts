@@ -8,6 +8,8 @@ const POLL_MS = 2000
 const RECONNECT_MS = 1500
 /** A request that is slow is repeated less often, so that polling takes a bounded share of time. */
 const REST_PER_WORK = 4
+/** A stalled node causes no error at first, so data counts as old after this time. */
+export const FRESH_MS = 6000
 
 const isVisible = signal(!document.hidden)
 document.addEventListener('visibilitychange', () => {
@@ -30,25 +32,39 @@ export interface Resource<T> {
   readonly key?: string | undefined
 }
 
+/** The polled resources whose last request has failed or is overdue. */
+export const outdated = signal<readonly Resource<unknown>[]>([])
+
 /** Whether the error means that the resource is gone or forbidden, rather than unavailable. */
 export function isRejection({ status }: RequestError): boolean {
   return status >= 400 && status < 500 && status !== 429
 }
 
-/** Polls a route. It sends nothing while `request` is undefined, and once if `pollMs` is 0. */
+/** Polls a route, or loads it once if `pollMs` is 0. It is idle while `request` is undefined. */
 export function useResource<N extends RouteName>(
   name: N,
   request: RequestOf<N> | undefined,
   pollMs = POLL_MS,
 ): Resource<ResponseOf<N>> {
   const [state, setState] = useState<Resource<ResponseOf<N>>>({})
+  const [isOverdue, setOverdue] = useState(false)
   const key = JSON.stringify(request)
+  const hasFailed = state.error !== undefined && !isRejection(state.error)
+  useEffect(() => {
+    if (pollMs === 0 || request === undefined || !(hasFailed || isOverdue)) return undefined
+    outdated.value = [...outdated.peek(), state]
+    return () => {
+      outdated.value = outdated.peek().filter((one) => one !== state)
+    }
+  }, [state, isOverdue, key])
   useEffect(() => {
     if (request === undefined || !isVisible.value) return undefined
     const stop = new AbortController()
     let timer: ReturnType<typeof setTimeout> | undefined
     const load = async () => {
       const startMs = performance.now()
+      let delayMs = pollMs
+      timer = setTimeout(() => setOverdue(true), FRESH_MS)
       try {
         const data = await call(name, request, stop.signal)
         if (stop.signal.aborted) return
@@ -58,10 +74,13 @@ export function useResource<N extends RouteName>(
         const error = requestErrorOf(thrown)
         setState((last) => (isRejection(error) ? { error, key } : { ...last, error, key }))
         // Repeating a denied request would fill the audit log.
-        if (error.status === 403) return
+        if (error.status === 403) delayMs = 0
+        else if (!isRejection(error)) delayMs = POLL_MS
       }
+      clearTimeout(timer)
+      setOverdue(false)
       const restMs = Math.min(REST_PER_WORK * (performance.now() - startMs), 5 * POLL_MS)
-      if (pollMs > 0) timer = setTimeout(load, Math.max(pollMs, restMs))
+      if (delayMs > 0) timer = setTimeout(load, Math.max(delayMs, restMs))
     }
     void load()
     return () => {

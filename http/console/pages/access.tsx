@@ -1,4 +1,5 @@
 /** Why was my request denied? The ACL that decides a request, and the users, ACLs and quotas. */
+import { useSignal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { type Acl, AclOperation, AclResource } from '../../api/access.ts'
 import type { RequestOf } from '../../api/routes.ts'
@@ -7,12 +8,11 @@ import { session } from '../api/session.ts'
 import { byteRate, count, UNKNOWN } from '../format.ts'
 import { route, setQuery } from '../location.ts'
 import { href } from '../route.ts'
-import { Prose } from '../ui/findings.tsx'
 import { Choice, Field, useQueryField } from '../ui/form.tsx'
 import { Card, Empty, Notice, Page, Tabs } from '../ui/layout.tsx'
 import { EmptyList, Loaded, LoadedList, paging } from '../ui/resource.tsx'
 import { type Column, FilterBox, Table } from '../ui/table.tsx'
-import { Badge, Command, Example, Text } from '../ui/text.tsx'
+import { Badge, Command, Example, Prose, Text } from '../ui/text.tsx'
 
 const POLL_MS = 10_000
 
@@ -68,15 +68,17 @@ function Check() {
   const resource = useQueryField('resource', 'topic')
   const name = useQueryField('name')
   const host = useQueryField('host')
+  const checks = useSignal(0)
   const isCluster = resource.value === 'cluster'
   const submit = (event: Event) => {
     event.preventDefault()
+    checks.value++
     const user = principal.value.trim()
     setQuery({
       principal: user === '' || user.includes(':') ? user : `User:${user}`,
       operation: operation.value,
       resource: resource.value,
-      name: isCluster ? undefined : name.value,
+      name: isCluster ? undefined : name.value.trim(),
       host: host.value.trim(),
     })
   }
@@ -102,7 +104,7 @@ function Check() {
           </p>
         </Empty>
       ) : (
-        <Decision key={JSON.stringify(query)} />
+        <Decision key={JSON.stringify([query, checks.value])} />
       )}
     </>
   )

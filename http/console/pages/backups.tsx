@@ -5,7 +5,7 @@ import { bytes, count, duration } from '../format.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
 import { Card, Notice } from '../ui/layout.tsx'
 import { Table } from '../ui/table.tsx'
-import { Ago, Text } from '../ui/text.tsx'
+import { Ago, Message } from '../ui/text.tsx'
 
 /** Each poll lists the object store. */
 const POLL_MS = 15_000
@@ -14,7 +14,13 @@ const SHOWN = 5
 export function Backups() {
   const { data, error } = useResource('backups', {}, POLL_MS)
   const [showsAll, setShowsAll] = useState(false)
-  if (error !== undefined) return <p class="muted">Backups are unavailable: {error.message}</p>
+  if (error !== undefined) {
+    return (
+      <p class="muted">
+        Backups are unavailable: <Message value={error.message} />
+      </p>
+    )
+  }
   if (data === undefined || !data.hasStore) return null
   const { items, intervalMs, isRunning, lastError } = data
   const dialog = (
@@ -31,7 +37,7 @@ export function Backups() {
     <Card title="Backups" aside={aside}>
       {lastError !== null && (
         <Notice tone="warn" title="The last backup failed">
-          <Text value={lastError} />
+          <Message value={lastError} />
         </Notice>
       )}
       {items.length === 0 ? (

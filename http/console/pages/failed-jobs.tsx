@@ -1,30 +1,48 @@
-/** The jobs of a queue that ended in its dead-letter topic, and their replay. */
+/** The jobs of a queue that ended in its dead-letter topic, and their replay or discard. */
 import { useSignal } from '@preact/signals'
 import { useState } from 'preact/hooks'
+import { plainTextOf } from '../../api/display.ts'
 import type { FailedJob, GroupDetail, QueueReplay, Replay } from '../../api/groups.ts'
+import type { RequestOf } from '../../api/routes.ts'
 import { useResource } from '../api/hooks.ts'
 import { count, plural, UNKNOWN } from '../format.ts'
+import { hrefWith, route } from '../location.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
 import { Choice } from '../ui/form.tsx'
 import { Card, Empty } from '../ui/layout.tsx'
 import { PayloadLine } from '../ui/payload.tsx'
 import { Loaded } from '../ui/resource.tsx'
-import { type Column, PAGE_SIZE, Table } from '../ui/table.tsx'
+import { type Column, FilterBox, PAGE_SIZE, QueryToggle, Table } from '../ui/table.tsx'
 import { recordHref, Text, Time, TopicLink } from '../ui/text.tsx'
-import { DiscardButton } from './queue-jobs.tsx'
 
 const OLDEST_JOBS = 100
+
+/** The failed jobs of a group in one dead-letter topic, or only those with one key. */
+interface Selection {
+  readonly group: string
+  readonly topic: string
+  readonly key: string | undefined
+}
 
 const keyOf = ({ record }: FailedJob) => `${record.partition} ${record.offset}`
 const unreplayed = (jobs: readonly FailedJob[]) => jobs.filter(({ isReplayed }) => !isReplayed)
 
 export function FailedJobsTab({ group }: { group: GroupDetail }) {
   const topics = group.deadLetterTopics ?? (group.deadLetterTopic ? [group.deadLetterTopic] : [])
+  const { q: key, handled } = route.value.query
   if (topics.length > 0) {
     return (
       <>
+        <div class="toolbar">
+          <FilterBox label="Exact key" />
+          <QueryToggle name="handled" label="Show replayed and discarded jobs" />
+        </div>
         {topics.map((topic) => (
-          <FailedJobs key={topic} group={group.group} topic={topic} />
+          <FailedJobs
+            key={JSON.stringify([topic, key, handled])}
+            selection={{ group: group.group, topic, key }}
+            isPending={handled !== 'true'}
+          />
         ))}
       </>
     )
@@ -41,7 +59,17 @@ export function FailedJobsTab({ group }: { group: GroupDetail }) {
   )
 }
 
-function columnsOf(topic: string): Column<FailedJob>[] {
+function KeyCell({ record: { key } }: FailedJob) {
+  const text = key && plainTextOf(key)
+  if (!text) return <PayloadLine payload={key} />
+  return (
+    <a href={hrefWith({ q: text })} title="Show only the jobs with this key">
+      <Text value={text} />
+    </a>
+  )
+}
+
+function columnsOf({ group, topic }: Selection): Column<FailedJob>[] {
   return [
     {
       label: 'Failed at',
@@ -53,6 +81,7 @@ function columnsOf(topic: string): Column<FailedJob>[] {
     },
     {
       label: 'Job',
+      class: 'minor',
       cell: ({ source }) =>
         source === null ? (
           UNKNOWN
@@ -62,6 +91,7 @@ function columnsOf(topic: string): Column<FailedJob>[] {
           </a>
         ),
     },
+    { label: 'Key', class: 'clipped', cell: (job) => <KeyCell {...job} /> },
     {
       label: 'Value',
       class: 'clipped minor',
@@ -71,25 +101,40 @@ function columnsOf(topic: string): Column<FailedJob>[] {
     { label: 'Attempts', class: 'number minor', cell: (job) => count(job.deliveryCount) },
     {
       label: 'Action',
-      class: 'number',
-      cell: (job) =>
-        job.isReplayed ? (
+      class: 'action',
+      cell: ({ isReplayed, record: { partition, offset } }) =>
+        isReplayed ? (
           <span class="muted">Replayed or discarded</span>
         ) : (
-          <ChangeButton
-            label="Replay"
-            class="small"
-            dialog={<ReplayOne topic={topic} job={job} />}
-          />
+          <>
+            <ChangeButton
+              label="Replay"
+              class="small"
+              dialog={<ReplayOne topic={topic} jobs={[{ partition, offset }]} />}
+            />{' '}
+            <ChangeButton
+              label="Discard"
+              class="small"
+              dialog={<Discard request={{ group, topic, job: { partition, offset } }} />}
+            />
+          </>
         ),
     },
   ]
 }
 
-function FailedJobs({ group, topic }: { group: string; topic: string }) {
+function FailedJobs({ selection, isPending }: { selection: Selection; isPending: boolean }) {
+  const { topic, key } = selection
   const [cursor, setCursor] = useState<string | undefined>(undefined)
-  const request = { topic, group, cursor, limit: PAGE_SIZE, times: 'iso' } as const
+  const request = {
+    ...selection,
+    pending: isPending,
+    cursor,
+    limit: PAGE_SIZE,
+    times: 'iso',
+  } as const
   const resource = useResource('failedJobs', request, 5000)
+  const extent = key === undefined ? 'all' : 'this key'
   return (
     <Loaded resource={resource}>
       {({ jobs, end }) => (
@@ -104,17 +149,21 @@ function FailedJobs({ group, topic }: { group: string; topic: string }) {
                 <ChangeButton
                   label="Replay oldest first"
                   class="small"
-                  dialog={<ReplayQueue topic={topic} group={group} limit={OLDEST_JOBS} />}
+                  dialog={<ReplayQueue request={{ ...selection, limit: OLDEST_JOBS }} />}
                 />
               )}
-              {jobs.length > 0 && (
+              {(jobs.length > 0 || cursor !== undefined || end.cursor !== null) && (
                 <>
                   <ChangeButton
-                    label="Replay all"
+                    label={`Replay ${extent}`}
                     class="small"
-                    dialog={<ReplayQueue topic={topic} group={group} />}
+                    dialog={<ReplayQueue request={selection} />}
                   />
-                  <DiscardButton group={group} topic={topic} />
+                  <ChangeButton
+                    label={`Discard ${extent}`}
+                    class="small"
+                    dialog={<Discard request={selection} />}
+                  />
                 </>
               )}
             </>
@@ -123,11 +172,18 @@ function FailedJobs({ group, topic }: { group: string; topic: string }) {
         >
           <Table
             label="Failed jobs"
-            columns={columnsOf(topic)}
+            columns={columnsOf(selection)}
             rows={jobs}
             keyOf={keyOf}
             empty={
-              <Empty icon="good" title={end.cursor ? 'None found so far' : 'No failed jobs'} />
+              <Empty
+                icon="good"
+                title={
+                  end.cursor
+                    ? 'None found so far'
+                    : `No failed jobs${key === undefined ? '' : ' with this key'}`
+                }
+              />
             }
           />
           {(cursor !== undefined || end.cursor !== null) && (
@@ -182,15 +238,14 @@ function problemOf({ rest, failed, summary }: QueueReplay): string | undefined {
   return rest === undefined && failed > 0 ? summary : undefined
 }
 
-function ReplayQueue(request: { topic: string; group: string; limit?: number }) {
+function ReplayQueue({ request }: { request: RequestOf<'replayQueue'> }) {
   const { options, details } = useReplayChoices()
-  const { topic, group, limit } = request
   return (
     <ChangeDialog
-      title={limit === undefined ? 'Replay all failed jobs' : 'Replay the oldest failed jobs'}
+      title={request.limit === undefined ? 'Replay failed jobs' : 'Replay the oldest failed jobs'}
       verb="Replay"
       route="replayQueue"
-      request={{ topic, group, limit, ...options }}
+      request={{ ...request, ...options }}
       details={details}
       problemOf={problemOf}
     >
@@ -199,19 +254,32 @@ function ReplayQueue(request: { topic: string; group: string; limit?: number }) 
   )
 }
 
-function ReplayOne({ topic, job }: { topic: string; job: FailedJob }) {
+function ReplayOne({ topic, jobs }: RequestOf<'replayJobs'>) {
   const { options, details } = useReplayChoices()
-  const { partition, offset } = job.record
   return (
     <ChangeDialog
       title="Replay this job"
       verb="Replay"
       route="replayJobs"
-      request={{ topic, jobs: [{ partition, offset }], ...options }}
+      request={{ topic, jobs, ...options }}
       details={details}
       problemOf={failuresOf}
     >
       {EXPLANATION}
+    </ChangeDialog>
+  )
+}
+
+function Discard({ request }: { request: RequestOf<'discardJobs'> }) {
+  return (
+    <ChangeDialog
+      title={request.job ? 'Discard this job' : 'Discard failed jobs'}
+      verb="Discard"
+      route="discardJobs"
+      request={request}
+      isDestructive
+    >
+      <p>A discarded job stays in the dead-letter topic until it expires, but no replay runs it.</p>
     </ChangeDialog>
   )
 }

@@ -1,4 +1,5 @@
 /** Why is my consumer behind? The lag of a group, its trend, its members and its rebalances. */
+import { useSignal } from '@preact/signals'
 import type { LagTrend } from '../../api/diagnosis.ts'
 import type { GroupDetail, GroupMember, GroupPartition, Rebalance } from '../../api/groups.ts'
 import { type Resource, useResource } from '../api/hooks.ts'
@@ -10,6 +11,7 @@ import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
 import { Chart } from '../ui/chart.tsx'
 import { GroupState } from '../ui/cluster.tsx'
 import { FindingsOf, findings } from '../ui/findings.tsx'
+import { Choice } from '../ui/form.tsx'
 import { useHeldBack } from '../ui/held-back.ts'
 import { Card, Empty, Meter, Notice, Page, Stat, Stats, Tabs } from '../ui/layout.tsx'
 import { Freshness, Loaded, sentence } from '../ui/resource.tsx'
@@ -47,11 +49,11 @@ export function GroupPage({ name }: { name: string }) {
   const actions = data && (
     <>
       <Freshness of={resource} />
-      {jobs && <PauseButtons group={data} jobs={jobs} />}
+      {isQueue && <PauseButtons group={data} />}
       <ChangeButton
         label="Delete"
         isAllowed={data.allowed.delete}
-        dialog={<DeleteGroup name={name} />}
+        dialog={<DeleteGroup group={data} />}
       />
       <ChangeButton
         label="Reset offsets"
@@ -64,7 +66,7 @@ export function GroupPage({ name }: { name: string }) {
     <Page
       title={name}
       parents={[isQueue ? ['Queues', href(['queues'])] : ['Groups', href(['groups'])]]}
-      badges={data && <GroupState state={data.state} />}
+      badges={data && <GroupState of={data} />}
       actions={actions}
       hasTotals
     >
@@ -392,16 +394,30 @@ function RebalancesTab({ group }: { group: GroupDetail }) {
   )
 }
 
-function DeleteGroup({ name }: { name: string }) {
+/** Deleting only the group of a queue would keep its jobs, and forget which have finished. */
+function DeleteGroup({ group: { group, queues = [] } }: { group: GroupDetail }) {
+  const extent = useSignal(queues.length > 0 ? 'queue' : 'group')
+  const isQueue = extent.value === 'queue'
   return (
     <ChangeDialog
-      title={`Delete group ${name}`}
-      verb="Delete group"
-      route="deleteGroup"
-      request={{ group: name }}
-      confirmName={name}
+      title={`Delete ${extent.value} ${group}`}
+      verb={`Delete ${extent.value}`}
+      route={isQueue ? 'deleteQueue' : 'deleteGroup'}
+      request={{ group }}
+      confirmName={group}
       isDestructive
-      onDone={() => navigate(href(['groups']))}
-    />
+      onDone={() => navigate(href([queues.length > 0 ? 'queues' : 'groups']))}
+    >
+      {queues.length > 0 && (
+        <Choice
+          label="What to delete"
+          value={extent}
+          options={[
+            ['queue', 'The queue and its jobs'],
+            ['group', 'Only the group of its workers'],
+          ]}
+        />
+      )}
+    </ChangeDialog>
   )
 }

@@ -38,7 +38,7 @@ const columnsOf = (blocked: readonly string[]): readonly Column<GroupSummary>[] 
       </span>
     ),
   },
-  { label: 'State', sort: 'state', cell: ({ state }) => <GroupState state={state} /> },
+  { label: 'State', sort: 'state', class: 'wraps', cell: (group) => <GroupState of={group} /> },
   { label: 'Topics', class: 'wide minor', cell: ({ topics }) => <TopicLinks topics={topics} /> },
   {
     label: 'Members',

@@ -21,6 +21,7 @@ export function LoginPage({ session }: { session: Session }) {
       <Card>
         <div class="stack">
           <h1>Log in</h1>
+          {session.remainingNodes && <LoggedOut remainingNodes={session.remainingNodes} />}
           {reason === undefined ? (
             <LoginForm methods={session.loginMethods} />
           ) : (
@@ -29,6 +30,18 @@ export function LoginPage({ session }: { session: Session }) {
         </div>
       </Card>
     </main>
+  )
+}
+
+function LoggedOut({ remainingNodes }: { remainingNodes: readonly number[] }) {
+  if (remainingNodes.length === 0) {
+    return <Notice tone="good">You are logged out on every node, in every browser.</Notice>
+  }
+  const nodes = `${remainingNodes.length === 1 ? 'Node' : 'Nodes'} ${remainingNodes.join(', ')}`
+  return (
+    <Notice tone="warn" title={`${nodes} did not respond`}>
+      You may still be logged in there. You are logged out on the other nodes.
+    </Notice>
   )
 }
 

@@ -3,7 +3,7 @@ import { useResource } from '../api/hooks.ts'
 import { count, plural } from '../format.ts'
 import { Card, Notice } from '../ui/layout.tsx'
 import { Table } from '../ui/table.tsx'
-import { Badge, Text } from '../ui/text.tsx'
+import { Badge, Message } from '../ui/text.tsx'
 
 /** Each poll asks the source for its end offsets. */
 const POLL_MS = 5000
@@ -28,12 +28,12 @@ export function Mirror() {
     >
       {sourceError !== null && promoted.length < topics.length && (
         <Notice tone="warn" title="The source cannot be checked">
-          <Text value={sourceError} />
+          <Message value={sourceError} />
         </Notice>
       )}
       {problems.slice(0, PROBLEMS_SHOWN).map(({ place, message }) => (
         <Notice key={place} tone="warn" title={place}>
-          <Text value={message} />
+          <Message value={message} />
         </Notice>
       ))}
       <Table

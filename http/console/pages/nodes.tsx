@@ -6,11 +6,11 @@ import { byteRate, bytes, count, duration, plural, rate, UNKNOWN } from '../form
 import { href } from '../route.ts'
 import { ChangeButton } from '../ui/change.tsx'
 import { HealthBadge, NodeBadges } from '../ui/cluster.tsx'
-import { ClientAccessBadge, FindingsAbout, Prose } from '../ui/findings.tsx'
+import { ClientAccessBadge, FindingsAbout } from '../ui/findings.tsx'
 import { Card, Empty, Facts, Meter, Notice, Page, Stat, Stats } from '../ui/layout.tsx'
 import { Freshness, isLive, Loaded } from '../ui/resource.tsx'
 import { PagedTable, Table } from '../ui/table.tsx'
-import { Ago, NodeLink, Text, TopicLink } from '../ui/text.tsx'
+import { Ago, NodeLink, Prose, Text, TopicLink } from '../ui/text.tsx'
 import { Backups } from './backups.tsx'
 import { FaultButtons, LostRecords, useFaults } from './faults.tsx'
 import { RebalanceDialog, RebalanceProgress } from './rebalance.tsx'
@@ -36,9 +36,9 @@ export function NodesPage() {
   return (
     <Page hasTotals title="Nodes" actions={actions}>
       <Loaded resource={resource}>
-        {({ nodes, quorum, reassignments, unfinishedMoves }) => (
+        {({ nodes, quorum, reassignments, ...progress }) => (
           <>
-            <RebalanceProgress unfinishedMoves={unfinishedMoves} />
+            <RebalanceProgress {...progress} />
             <LostRecords faults={faults} />
             <div class="node-cards">
               {nodes.map((node) => (

@@ -6,9 +6,9 @@ import type { NewPayload, NewRecord, Payload, TopicRecord } from '../../api/reco
 import type { ResponseOf } from '../../api/routes.ts'
 import type { Template } from '../../api/subjects.ts'
 import { useResource } from '../api/hooks.ts'
-import { parseInteger } from '../format.ts'
+import { pairsOf, parseInteger } from '../format.ts'
 import { ChangeDialog } from '../ui/change.tsx'
-import { Choice, Field, type Options, pairsOf, Select } from '../ui/form.tsx'
+import { Choice, Field, type Options, Select } from '../ui/form.tsx'
 import { recordHref } from '../ui/text.tsx'
 
 type Encoding = NewPayload['encoding'] | 'null'
@@ -127,19 +127,25 @@ export function ProduceDialog({ topic }: { topic: string }) {
         <Field label="Partition" value={partition} placeholder="Automatic" />
         {goesByKey && <PartitionerChoice value={partitioner} />}
       </div>
-      <Field label="Headers" type="lines" value={headers} hint="One name=value per line." />
+      <Field
+        label="Headers"
+        type="lines"
+        value={headers}
+        hint="One name=value or name: value per line."
+      />
     </ChangeDialog>
   )
 }
 
 export function ResendDialog({ topic, record }: { topic: string; record: TopicRecord }) {
   const target = useSignal(topic)
+  const name = target.value.trim()
   const original = (payload: Payload | null): NewPayload | null =>
     payload && { encoding: 'base64', data: payload.bytes! }
   const partitioner = useSignal<Partitioner>('')
-  const goesByKey = target.value !== topic && record.key !== null
+  const goesByKey = name !== topic && record.key !== null
   const copy = {
-    partition: target.value === topic ? record.partition : undefined,
+    partition: name === topic ? record.partition : undefined,
     partitioner: (goesByKey && partitioner.value) || undefined,
     key: original(record.key),
     value: original(record.value),
@@ -150,8 +156,8 @@ export function ResendDialog({ topic, record }: { topic: string; record: TopicRe
       title="Resend this record"
       verb="Resend"
       route="produce"
-      request={target.value === '' ? undefined : { topic: target.value, record: copy }}
-      hrefOf={linkIn(target.value)}
+      request={name === '' ? undefined : { topic: name, record: copy }}
+      hrefOf={linkIn(name)}
       onDone={reload}
     >
       <Field

@@ -1,9 +1,10 @@
-/** The job counts and keys of a queue, and the dialogs that pause it and discard failed jobs. */
+/** The job counts and keys of a queue, and the dialog that pauses it. */
 import type { GroupDetail } from '../../api/groups.ts'
 import type { ResponseOf } from '../../api/routes.ts'
 import { useResource } from '../api/hooks.ts'
 import { count, lagTime } from '../format.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
+import { pausedText } from '../ui/cluster.tsx'
 import { Card, Empty, Stat, Stats } from '../ui/layout.tsx'
 import { Loaded } from '../ui/resource.tsx'
 import { type Column, PagedTable } from '../ui/table.tsx'
@@ -11,19 +12,15 @@ import { Text, TopicLink } from '../ui/text.tsx'
 
 type Jobs = ResponseOf<'queueJobs'>
 
-export function pausedText(paused: readonly string[], queues: readonly string[]): string {
-  if (paused.length >= queues.length) return 'Paused'
-  return `${paused.length} of ${queues.length} queues paused: ${paused.join(', ')}`
-}
-
 export function QueueTotals({ group, jobs }: { group: GroupDetail; jobs: Jobs }) {
+  const isPaused = Boolean(group.pausedQueues?.length)
   const oldest = `Oldest unfinished: ${lagTime(group.lagSeconds)}`
   return (
     <Stats>
       <Stat
         label="Waiting"
-        tone={jobs.isPaused ? 'warn' : 'plain'}
-        note={jobs.isPaused ? <Text value={pausedText(jobs.pausedQueues, group.topics)} /> : oldest}
+        tone={isPaused ? 'warn' : 'plain'}
+        note={isPaused ? <Text value={pausedText(group)} /> : oldest}
       >
         {count(jobs.waiting)}
       </Stat>
@@ -33,11 +30,7 @@ export function QueueTotals({ group, jobs }: { group: GroupDetail; jobs: Jobs })
       <Stat label="Running" note="Locked by odradek/queue workers">
         {count(jobs.running)}
       </Stat>
-      <Stat
-        label="Failed"
-        tone={jobs.failed ? 'bad' : 'plain'}
-        note="Dead letters not replayed, of any queue"
-      >
+      <Stat label="Failed" tone={jobs.failed ? 'bad' : 'plain'} note="Not replayed or discarded">
         {count(jobs.failed)}
       </Stat>
       <Stat label="Workers">{count(group.memberCount)}</Stat>
@@ -96,12 +89,12 @@ export function KeysTab({ group }: { group: GroupDetail }) {
   )
 }
 
-export function PauseButtons({ group, jobs }: { group: GroupDetail; jobs: Jobs }) {
-  const isRunning = !jobs.isPaused || jobs.pausedQueues.length < group.topics.length
+export function PauseButtons({ group }: { group: GroupDetail }) {
+  const paused = group.pausedQueues?.length ?? 0
   return (
     <>
-      {isRunning && <PauseButton group={group.group} verb="Pause" />}
-      {jobs.isPaused && <PauseButton group={group.group} verb="Resume" />}
+      {paused < group.topics.length && <PauseButton group={group.group} verb="Pause" />}
+      {paused > 0 && <PauseButton group={group.group} verb="Resume" />}
     </>
   )
 }
@@ -118,19 +111,4 @@ function PauseButton({ group, verb }: { group: string; verb: 'Pause' | 'Resume' 
     </ChangeDialog>
   )
   return <ChangeButton label={verb} dialog={dialog} />
-}
-
-export function DiscardButton({ group, topic }: { group: string; topic: string }) {
-  const dialog = (
-    <ChangeDialog
-      title="Discard all failed jobs"
-      verb="Discard"
-      route="discardJobs"
-      request={{ group, topic }}
-      isDestructive
-    >
-      <p>The jobs stay in the dead-letter topic until they expire, but no replay runs them.</p>
-    </ChangeDialog>
-  )
-  return <ChangeButton label="Discard all" class="small" dialog={dialog} />
 }

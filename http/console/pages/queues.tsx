@@ -9,9 +9,8 @@ import { useBlockedGroups } from '../ui/held-back.ts'
 import { Empty, Page } from '../ui/layout.tsx'
 import { EmptyList, Freshness, LoadedList, paging } from '../ui/resource.tsx'
 import { type Column, FilterBox } from '../ui/table.tsx'
-import { Badge, GroupLink, Text } from '../ui/text.tsx'
+import { Badge, GroupLink } from '../ui/text.tsx'
 import { TopicLinks } from './groups.tsx'
-import { pausedText } from './queue-jobs.tsx'
 
 const UPPER_BOUND =
   'The records in the dead-letter topic that are not replayed or discarded, of any queue'
@@ -20,20 +19,15 @@ const columnsOf = (blocked: readonly string[]): readonly Column<Queue>[] => [
   {
     label: 'Queue',
     class: 'wide',
-    cell: ({ group, topics, isPaused, pausedQueues }) => (
+    cell: ({ group }) => (
       <span class="row">
         <GroupLink name={group} />
-        {isPaused && (
-          <Badge tone="warn">
-            <Text value={pausedText(pausedQueues, topics)} />
-          </Badge>
-        )}
         {blocked.includes(group) && <Badge tone="warn">Blocked by a transaction</Badge>}
         <FindingBadge matches={({ subject }) => subject.group === group} />
       </span>
     ),
   },
-  { label: 'State', class: 'minor', cell: ({ state }) => <GroupState state={state} /> },
+  { label: 'State', class: 'wraps', cell: (group) => <GroupState of={group} /> },
   { label: 'Topics', class: 'wide minor', cell: ({ topics }) => <TopicLinks topics={topics} /> },
   { label: 'Workers', class: 'number minor', cell: ({ memberCount }) => count(memberCount) },
   { label: 'Unfinished', class: 'number', cell: ({ lag }) => count(lag) },
@@ -41,12 +35,14 @@ const columnsOf = (blocked: readonly string[]): readonly Column<Queue>[] => [
   {
     label: 'Dead letters',
     class: 'number',
-    cell: ({ group, keepsDeadLetters, failedAtMost }) =>
+    cell: ({ group, keepsDeadLetters, failedAtMost, isFailedExact }) =>
       !keepsDeadLetters ? (
         <span class="muted">{keepsDeadLetters === null ? 'Unknown' : 'Not kept'}</span>
       ) : (
-        <a href={href(['groups', group, 'failed'])} title={UPPER_BOUND}>
-          {Number(failedAtMost) > 0 ? `≤ ${count(failedAtMost)}` : count(failedAtMost)}
+        <a href={href(['groups', group, 'failed'])} title={isFailedExact ? undefined : UPPER_BOUND}>
+          {Number(failedAtMost) > 0 && !isFailedExact
+            ? `≤ ${count(failedAtMost)}`
+            : count(failedAtMost)}
         </a>
       ),
   },

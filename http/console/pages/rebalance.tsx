@@ -2,12 +2,14 @@
 import { useSignal } from '@preact/signals'
 import type { ClusterRebalance, Nodes } from '../../api/cluster.ts'
 import { REBALANCE_TASK } from '../../api/common.ts'
-import { byteRate, bytes, count, parseNumber, plural } from '../format.ts'
+import { byteRate, bytes, count, parseNumber } from '../format.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
 import { Field } from '../ui/form.tsx'
 import { Notice } from '../ui/layout.tsx'
 import { stopFollowing } from '../ui/outcomes.ts'
+import { sentence } from '../ui/resource.tsx'
 import { Table } from '../ui/table.tsx'
+import { Message } from '../ui/text.tsx'
 
 const MEGABYTE = 1_000_000
 const RATE_HINT = 'Enter a number from 0.001 to 1,000,000, such as 0.5 or 100.'
@@ -67,7 +69,8 @@ function Plan({ plan }: { plan: ClusterRebalance }) {
   )
 }
 
-export function RebalanceProgress({ unfinishedMoves }: Pick<Nodes, 'unfinishedMoves'>) {
+export function RebalanceProgress(props: Pick<Nodes, 'unfinishedMoves' | 'rebalanceProgress'>) {
+  const { unfinishedMoves, rebalanceProgress } = props
   if (unfinishedMoves === 0) return null
   const cancel = (
     <ChangeDialog
@@ -81,9 +84,9 @@ export function RebalanceProgress({ unfinishedMoves }: Pick<Nodes, 'unfinishedMo
   return (
     <Notice tone="info" title="A rebalance is in progress">
       <span class="row">
-        {unfinishedMoves === null
-          ? 'The controller did not report its progress.'
-          : `${plural(unfinishedMoves, 'move is', 'moves are')} not finished.`}
+        <span>
+          <Message value={sentence(rebalanceProgress ?? 'Its progress is unknown')} />
+        </span>
         <ChangeButton label="Cancel the rebalance" class="small" dialog={cancel} />
       </span>
     </Notice>

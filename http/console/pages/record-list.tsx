@@ -5,7 +5,7 @@ import type { ScanEnd, ScanProgress, TopicRecord, UnexaminedRecord } from '../..
 import type { RequestOf } from '../../api/routes.ts'
 import { parseFilter } from '../../decoder/filter-syntax.ts'
 import { type Handlers, type RequestError, requestErrorOf, stream } from '../api/client.ts'
-import { useStream } from '../api/hooks.ts'
+import { isRejection, useStream } from '../api/hooks.ts'
 import { bytes, count, duration, plural } from '../format.ts'
 import { hrefWith, route } from '../location.ts'
 import { href } from '../route.ts'
@@ -145,16 +145,22 @@ function Failures({ failures }: Pick<ScanEnd, 'failures'>) {
   )
 }
 
+const NOT_SCANNED: Scan = { records: [], found: 0, state: 'running' }
+
 function useScan(request: RequestOf<'search'>) {
-  const [scan, setScan] = useState<Scan>({ records: [], found: 0, state: 'running' })
+  const [scan, setScan] = useState(NOT_SCANNED)
   const running = useRef<AbortController | undefined>(undefined)
+  /** The result before the last request. An interrupted request starts again from there. */
+  const checkpoint = useRef(scan)
   const update = (changes: Partial<Scan>) => setScan((last) => ({ ...last, ...changes }))
-  const run = async (cursor?: string) => {
+  const run = async () => {
     const stop = new AbortController()
     running.current = stop
-    setScan((last) => {
-      return { records: last.records, found: last.found, earlier: totalsOf(last), state: 'running' }
-    })
+    if (scan.end !== undefined) checkpoint.current = scan
+    const before = checkpoint.current
+    const cursor = before.end?.cursor ?? undefined
+    const { records, found } = before
+    setScan({ records, found, earlier: totalsOf(before), state: 'running' })
     let hasEnded = false
     const handlers = {
       records: (found: readonly TopicRecord[]) =>
@@ -182,19 +188,21 @@ function useScan(request: RequestOf<'search'>) {
     running.current?.abort()
     update({ state: 'cancelled' })
   }
-  return { scan, run, cancel }
+  return { scan, run, cancel, isContinued: checkpoint.current.end !== undefined }
 }
 
 /** Runs one search. The parent gives it a new key to run another. */
 export function SearchResults({ request }: { request: RequestOf<'search'> }) {
-  const { scan, run, cancel } = useScan(request)
+  const { scan, run, cancel, isContinued } = useScan(request)
   const { records, state, progress, end, error } = scan
   const isRunning = state === 'running'
-  const more = end?.cursor ? (
-    <button type="button" class="small" onClick={() => run(end.cursor!)}>
-      {isFiltered(request) ? 'Continue the search' : 'Load more'}
+  const isInterrupted = state === 'cancelled' || (error !== undefined && !isRejection(error))
+  const continuation = isFiltered(request) ? 'Continue the search' : 'Load more'
+  const more = (isInterrupted || end?.cursor) && (
+    <button type="button" class="small" onClick={run}>
+      {isInterrupted && !isContinued ? 'Try again' : continuation}
     </button>
-  ) : null
+  )
   const fraction = Number(progress?.coveredOffsets) / Number(progress?.totalOffsets) || 0
   return (
     <>
@@ -202,7 +210,7 @@ export function SearchResults({ request }: { request: RequestOf<'search'> }) {
       <TakenAsText text={request.text} />
       {end && <Failures failures={end.failures} />}
       <Unexamined scan={scan} topic={request.topic} />
-      {(!error || records.length > 0) && (
+      {(!error || isInterrupted || records.length > 0) && (
         <Card isFlush>
           <div class="scan">
             <span role="status">{statusOf(scan, isFiltered(request))}</span>
@@ -245,6 +253,7 @@ function statusOf(scan: Scan, isFiltered: boolean): string {
   }
   if (state === 'running') parts.push(isFiltered ? 'Searching…' : 'Reading…')
   if (state === 'cancelled') parts.push('Cancelled.')
+  if (scan.error) parts.push(STOPS.failures)
   if (end) parts.push(STOPS[end.failures.length > 0 ? 'failures' : end.reason])
   return parts.join(' ')
 }

@@ -1,4 +1,5 @@
 /** One record in full, and its story: who wrote it, who holds it, who has read it, when it goes. */
+import { useSignal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import type { Decoder, Payload, RecordStory, TopicRecord } from '../../api/records.ts'
 import { encode } from '../api/client.ts'
@@ -8,7 +9,7 @@ import { navigate, route, setQuery } from '../location.ts'
 import { href } from '../route.ts'
 import { ChangeButton } from '../ui/change.tsx'
 import { Dialog } from '../ui/dialog.tsx'
-import { type Options, Select } from '../ui/form.tsx'
+import { Choice, type Options, Select } from '../ui/form.tsx'
 import { Notice } from '../ui/layout.tsx'
 import { PayloadBlock } from '../ui/payload.tsx'
 import { Loaded } from '../ui/resource.tsx'
@@ -40,8 +41,11 @@ export function DecoderSelect({ label, name }: { label: string; name: string }) 
 export function RecordDrawer(props: { topic: string; partition: number; offset: string }) {
   const { topic, partition, offset } = props
   const { query } = route.value
-  const keyDecoder = query['keyDecoder'] as Decoder | undefined
-  const valueDecoder = query['valueDecoder'] as Decoder | undefined
+  // The drawer starts with the decoders of the list, but a choice here applies only to this record.
+  const keyAs = useSignal(query['keyDecoder'] ?? '')
+  const valueAs = useSignal(query['valueDecoder'] ?? '')
+  const keyDecoder = (keyAs.value || undefined) as Decoder | undefined
+  const valueDecoder = (valueAs.value || undefined) as Decoder | undefined
   const request = { topic, partition, offset, keyDecoder, valueDecoder, times: 'iso' } as const
   const story = useResource(
     'recordStory',
@@ -79,8 +83,8 @@ export function RecordDrawer(props: { topic: string; partition: number; offset: 
               ))}
               <Omitted total={record.headers.length} />
               <div class="controls">
-                <DecoderSelect label="Key as" name="keyDecoder" />
-                <DecoderSelect label="Value as" name="valueDecoder" />
+                <Choice label="Key as" value={keyAs} options={DECODERS} />
+                <Choice label="Value as" value={valueAs} options={DECODERS} />
                 {isWhole(record) && (
                   <ChangeButton
                     label="Resend"

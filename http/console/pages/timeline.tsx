@@ -4,12 +4,12 @@ import { useResource } from '../api/hooks.ts'
 import { visible } from '../format.ts'
 import { hrefWith, route, setQuery } from '../location.ts'
 import { SubjectLinks } from '../ui/cluster.tsx'
-import { Prose, SEVERITY_TONES } from '../ui/findings.tsx'
+import { SEVERITY_TONES } from '../ui/findings.tsx'
 import { TimeField } from '../ui/form.tsx'
 import { Icon } from '../ui/icon.tsx'
 import { Card, Empty, Page, Tabs } from '../ui/layout.tsx'
 import { Freshness, Loaded } from '../ui/resource.tsx'
-import { Badge, Text, Time } from '../ui/text.tsx'
+import { Badge, Prose, Text, Time } from '../ui/text.tsx'
 
 /** The nodes of a cluster do not start at the same instant. */
 const START_SPREAD_MS = 2000
@@ -66,9 +66,14 @@ function olderThan(events: readonly TimelineEvent[]): number {
 
 function Events({ timeline }: { timeline: Timeline }) {
   const { events, hasMore, sinceMs, completeSinceMs } = timeline
+  const isComplete = completeSinceMs !== null && completeSinceMs - sinceMs <= START_SPREAD_MS
   return (
     <Card isFlush>
-      {events.length === 0 && <Empty icon="timeline" title="No events match" />}
+      {events.length === 0 && (
+        <Empty icon="timeline" title="No events match">
+          {!isComplete && <p>Some events are missing from the history, as explained below.</p>}
+        </Empty>
+      )}
       <ol class="events">
         {events.map((event) => (
           <li class={event.severity === 'info' ? 'plain' : SEVERITY_TONES[event.severity]} data-row>
@@ -98,7 +103,7 @@ function Events({ timeline }: { timeline: Timeline }) {
         <span>
           The history begins at <Time ms={sinceMs} />.{' '}
           {completeSinceMs === null && 'It lacks the events of the nodes that did not respond.'}
-          {completeSinceMs !== null && completeSinceMs - sinceMs > START_SPREAD_MS && (
+          {completeSinceMs !== null && !isComplete && (
             <>
               It is incomplete before <Time ms={completeSinceMs} />, because a node has restarted or
               has dropped its oldest events.

@@ -203,7 +203,7 @@ function ConsumersTab({ topic }: { topic: TopicDetail }) {
         keyOf={({ group }) => group}
         columns={[
           { label: 'Group', class: 'wide', cell: ({ group }) => <GroupLink name={group} /> },
-          { label: 'State', cell: ({ state }) => <GroupState state={state} /> },
+          { label: 'State', cell: (group) => <GroupState of={group} /> },
           { label: 'Lag', class: 'number', cell: ({ lag }) => count(lag) },
         ]}
         empty={
@@ -253,7 +253,7 @@ function SettingsTab({ topic }: { topic: TopicDetail }) {
     },
     {
       label: 'Action',
-      class: 'number',
+      class: 'action',
       cell: (setting) => (
         <ChangeButton
           label="Edit"

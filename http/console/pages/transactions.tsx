@@ -92,7 +92,7 @@ const COLUMNS: readonly Column<Transaction>[] = [
   },
   {
     label: 'Action',
-    class: 'number',
+    class: 'action',
     cell: ({ producerId, transactionalId, startedAtMs }) => (
       <ChangeButton
         label="Abort"

@@ -1,8 +1,9 @@
-/** A worker of a job queue, in a process of its own. It rejects its first job. */
+/** Workers of job queues, each in a process of its own. */
 
-import { spawn } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import { ensureBuilt } from '../../../base/testing/build.ts'
 
 ensureBuilt()
@@ -11,6 +12,7 @@ ensureBuilt()
 const LIBRARY = 'odradek/queue'
 const ROOT = join(import.meta.dirname, '../../../')
 
+/** The worker rejects its first job. */
 export function startMailWorker(brokers: readonly string[], reason: string) {
   const program = `
     const { json, queue, Reject } = await import('${LIBRARY}')
@@ -35,4 +37,19 @@ export function startMailWorker(brokers: readonly string[], reason: string) {
     })
   }
   return worker
+}
+
+/** Runs code in which `jobs` is the queue, and returns the lines that it has printed. */
+export async function runWithQueue(broker: string, name: string, code: string): Promise<string[]> {
+  const program = `
+    const { json, queue, Reject } = await import('${LIBRARY}')
+    const jobs = queue('${name}', json(), { brokers: '${broker}' })
+    ${code}
+    await jobs.close()`
+  const args = ['--input-type=module', '--eval', program]
+  const { stdout } = await promisify(execFile)(process.execPath, args, {
+    cwd: ROOT,
+    timeout: 60_000,
+  })
+  return stdout.split('\n').slice(0, -1)
 }

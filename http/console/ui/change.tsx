@@ -17,9 +17,12 @@ import { Icon, type IconName } from './icon.tsx'
 import { Notice } from './layout.tsx'
 import { reportChange } from './outcomes.ts'
 import { Failure, sentence } from './resource.tsx'
-import { Command, Text } from './text.tsx'
+import { Command, Message } from './text.tsx'
 
 const PREVIEW_DELAY_MS = 250
+const PREVIEW_RETRY_MS = 2000
+/** Only another input or another user can overcome these errors. */
+const FINAL_STATUSES = [400, 401, 403]
 
 type ChangeRoute = { [N in RouteName]: ResponseOf<N> extends Change ? N : never }[RouteName]
 
@@ -55,7 +58,7 @@ interface Outcome {
 
 function useChange<N extends ChangeRoute>(props: ChangeDialogProps<N>) {
   const { route, request } = props
-  const key = JSON.stringify(request) ?? ''
+  const key = JSON.stringify([route, request])
   const [outcome, setOutcome] = useState<Outcome | undefined>(undefined)
   const isOpen = useRef(true)
   const send = (fields: object): Promise<Pick<Outcome, 'result' | 'error'>> =>
@@ -69,19 +72,31 @@ function useChange<N extends ChangeRoute>(props: ChangeDialogProps<N>) {
     },
     [],
   )
-  useEffect(() => {
-    if (request === undefined) return setOutcome(undefined)
+  /** Returns a function that cancels the preview. */
+  const previewAfter = (delayMs: number) => {
     let isWanted = true
-    const preview = async () => {
+    const timer = setTimeout(async () => {
       const next = await send({ dryRun: true })
       if (isWanted) setOutcome({ key, ...next, stage: 'previewed' })
-    }
-    const timer = setTimeout(preview, outcome === undefined ? 0 : PREVIEW_DELAY_MS)
+    }, delayMs)
     return () => {
       isWanted = false
       clearTimeout(timer)
     }
+  }
+  useEffect(() => {
+    if (request === undefined) return setOutcome(undefined)
+    return previewAfter(outcome === undefined ? 0 : PREVIEW_DELAY_MS)
   }, [key])
+  // A preview that cannot be applied is repeated, because its obstacle may go away.
+  useEffect(() => {
+    if (outcome?.key !== key || outcome.stage !== 'previewed') return undefined
+    const { result, error } = outcome
+    const isBlocked = result
+      ? props.problemOf?.(result as ResponseOf<N>)
+      : !FINAL_STATUSES.includes(error!.status)
+    return isBlocked ? previewAfter(PREVIEW_RETRY_MS) : undefined
+  }, [key, outcome])
   const apply = async (previewed: Result) => {
     let last = previewed
     const step = (plan: unknown) => {
@@ -152,7 +167,7 @@ export function ChangeDialog<N extends ChangeRoute>(props: ChangeDialogProps<N>)
           {result && (
             <div class="stack" aria-live="polite">
               <Notice tone={problem ? 'bad' : props.isDestructive ? 'warn' : 'info'}>
-                <Text value={problem || result.summary} />
+                <Message value={problem || result.summary} />
               </Notice>
               {details?.(result as ResponseOf<N>)}
               {result.command !== '' && <Command text={result.command} />}

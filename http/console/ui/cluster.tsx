@@ -1,6 +1,7 @@
 /** Elements that show the state of partitions, nodes and groups on several pages. */
 import type { NodeSummary, PartitionHealth } from '../../api/cluster.ts'
 import type { Subject } from '../../api/diagnosis.ts'
+import type { GroupSummary } from '../../api/groups.ts'
 import { href } from '../route.ts'
 import { Badge, nodeColour, recordHref, Text, type Tone } from './text.tsx'
 
@@ -39,8 +40,25 @@ export function NodeBadges({ node }: { node: NodeSummary }) {
 
 const GROUP_TONES: Readonly<Record<string, Tone>> = { Stable: 'good', Empty: 'plain', Dead: 'bad' }
 
-export function GroupState({ state }: { state: string }) {
-  return <Badge tone={GROUP_TONES[state] ?? 'warn'}>{state}</Badge>
+type StatedGroup = Pick<GroupSummary, 'state' | 'type' | 'topics' | 'lag' | 'pausedQueues'>
+
+export function pausedText({ pausedQueues = [], topics }: StatedGroup): string {
+  if (pausedQueues.length >= topics.length) return 'Paused'
+  return `${pausedQueues.length} of ${topics.length} queues paused: ${pausedQueues.join(', ')}`
+}
+
+/** Kafka's states describe only the members, so they would mislead about the jobs of a queue. */
+export function GroupState({ of: group }: { of: StatedGroup }) {
+  const { state, type, lag, pausedQueues = [] } = group
+  const isPaused = pausedQueues.length > 0
+  const lacksWorkers = type === 'share' && state === 'Empty'
+  if (!isPaused && !lacksWorkers) return <Badge tone={GROUP_TONES[state] ?? 'warn'}>{state}</Badge>
+  const parts = [isPaused && pausedText(group), lacksWorkers && 'No workers']
+  return (
+    <Badge tone={isPaused || lag !== '0' ? 'warn' : 'plain'}>
+      <Text value={parts.filter(Boolean).join(' · ')} />
+    </Badge>
+  )
 }
 
 interface Placement {

@@ -3,7 +3,7 @@ import { signal } from '@preact/signals'
 import type { ComponentChildren, VNode } from 'preact'
 import { useLayoutEffect, useRef } from 'preact/hooks'
 import { Icon, IconButton } from './icon.tsx'
-import { Text } from './text.tsx'
+import { Message, Text } from './text.tsx'
 
 const TOAST_MS = 6000
 const TOASTS_MAX = 4
@@ -56,7 +56,9 @@ function Toasts({ layer }: { layer?: object }) {
       {shown.map((one) => (
         <div class="toast">
           <Icon name={one.tone!} />
-          <Text value={one.text} />
+          <span>
+            <Message value={one.text} />
+          </span>
           {one.href && <a href={one.href}>View</a>}
           {one.stays && <IconButton icon="close" label="Dismiss" onClick={() => dismiss(one)} />}
         </div>

@@ -4,12 +4,12 @@ import { Fragment } from 'preact'
 import type { Finding, Findings, Severity } from '../../api/diagnosis.ts'
 import type { RequestOf } from '../../api/routes.ts'
 import { type Resource, useResource } from '../api/hooks.ts'
-import { duration, withConnection } from '../format.ts'
+import { duration } from '../format.ts'
 import { href } from '../route.ts'
 import { SubjectLinks } from './cluster.tsx'
 import { Icon } from './icon.tsx'
 import { Facts } from './layout.tsx'
-import { Badge, connectionOptions, Text, withOwnFile } from './text.tsx'
+import { Badge, Message, Prose, Text } from './text.tsx'
 
 export const SEVERITY_TONES = {
   critical: 'bad',
@@ -118,7 +118,10 @@ function Related({ finding, same }: { finding: Finding; same: readonly Finding[]
 
 function FindingItem({ finding }: { finding: Finding }) {
   const tone = SEVERITY_TONES[finding.severity]
-  const details = finding.details.map(({ label, value }) => [label, <Text key={0} value={value} />])
+  const details = finding.details.map(({ label, value }) => [
+    label,
+    <Message key={0} value={value} />,
+  ])
   return (
     <details class={`finding ${tone}`}>
       <summary>
@@ -154,17 +157,4 @@ function FindingItem({ finding }: { finding: Finding }) {
       </div>
     </details>
   )
-}
-
-/** Renders the parts between backticks as code, and completes the commands among them. */
-export function Prose({ text }: { text: string }) {
-  const parts = text.split(/`([^`]+)`/).map((part, at) => {
-    if (at % 2 === 0) return <Text value={part} />
-    return (
-      <code>
-        <Text value={withOwnFile(withConnection(part, connectionOptions.value))} />
-      </code>
-    )
-  })
-  return <>{parts}</>
 }

@@ -94,15 +94,6 @@ export function Choice<T extends string>(props: {
   return <Select label={label} value={value.value} options={options} onChange={choose} />
 }
 
-/** Parses one `name=value` per line. The value of a line without `=` is null. */
-export function pairsOf(text: string): { name: string; value: string | null }[] {
-  const lines = text.split('\n').filter((line) => line.trim() !== '')
-  return lines.map((line) => {
-    const [name = '', ...rest] = line.split('=')
-    return { name: name.trim(), value: rest.length === 0 ? null : rest.join('=').trim() }
-  })
-}
-
 interface TimeFieldProps {
   readonly label: string
   readonly ms: number | undefined

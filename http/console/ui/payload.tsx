@@ -21,7 +21,7 @@ function Json({ text, isIndented }: { text: string; isIndented: boolean }) {
 function Content({ payload, isFull }: { payload: Payload | null; isFull: boolean }) {
   if (payload === null) return <span class="absent">null</span>
   if (payload.sizeBytes === 0) return <span class="absent">empty</span>
-  const { format, reading } = payload
+  const { format, reading, unknownSchema } = payload
   if (reading !== undefined) {
     return (
       <>
@@ -34,10 +34,11 @@ function Content({ payload, isFull }: { payload: Payload | null; isFull: boolean
   // The pattern avoids ending with half of a surrogate pair.
   const line = () => payload.text.slice(0, LINE_LENGTH_MAX).replace(/[\ud800-\udbff]$/, '')
   const text = isFull ? payload.text : line()
+  const label = unknownSchema === undefined ? format : `unknown schema ${unknownSchema}`
   const isJson = !['text', 'hex', 'uuid'].includes(format) && text.length <= HIGHLIGHT_LENGTH_MAX
   return (
     <>
-      {!isFull && format !== 'text' && format !== 'json' && <span class="absent">{format}</span>}
+      {!isFull && format !== 'text' && format !== 'json' && <span class="absent">{label}</span>}
       {isJson ? (
         <Json text={text} isIndented={isFull} />
       ) : (

@@ -1,7 +1,9 @@
 /** The loading, error and stale states of data from the API. */
+import { signal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
+import { useLayoutEffect } from 'preact/hooks'
 import { NO_RESPONSE, type RequestError } from '../api/client.ts'
-import type { Resource } from '../api/hooks.ts'
+import { FRESH_MS, outdated, type Resource } from '../api/hooks.ts'
 import { duration } from '../format.ts'
 import { route } from '../location.ts'
 import { href } from '../route.ts'
@@ -15,9 +17,10 @@ import {
   Table,
   type TableProps,
 } from './table.tsx'
-import { nowMs, Text } from './text.tsx'
+import { Message, nowMs, Text } from './text.tsx'
 
-const FRESH_MS = 6000
+/** The number of resources that show their own error. */
+const shownErrors = signal(0)
 
 export function sentence(text: string): string {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.!?]$/.test(text) ? '' : '.'}`
@@ -31,7 +34,7 @@ export function Failure({ error }: { error: RequestError }) {
   const isDenied = error.status === 403
   return (
     <Notice tone={isDenied ? 'warn' : 'bad'}>
-      <Text value={sentence(error.message)} />{' '}
+      <Message value={sentence(error.message)} />{' '}
       {showsCode(error) && <code class="muted">{error.code}</code>}
     </Notice>
   )
@@ -44,7 +47,7 @@ function FailedPage({ error }: { error: RequestError }) {
     <Card isFlush>
       <Empty icon={isDenied ? 'access' : 'warn'} title={titles[error.status] ?? 'Failed to load'}>
         <p>
-          <Text value={sentence(error.message)} />
+          <Message value={sentence(error.message)} />
         </p>
         {showsCode(error) && <code>{error.code}</code>}
         {isDenied && <a href={href(['access'])}>Find out which ACL decides this</a>}
@@ -61,6 +64,11 @@ interface LoadedProps<T> {
 /** Renders `children` once there is data, below a warning if the data is stale or incomplete. */
 export function Loaded<T extends object>({ resource, children }: LoadedProps<T>) {
   const { data, error } = resource
+  useLayoutEffect(() => {
+    if (error === undefined) return undefined
+    shownErrors.value++
+    return () => void shownErrors.value--
+  }, [error === undefined])
   if (data === undefined) {
     if (error !== undefined) return <FailedPage error={error} />
     return (
@@ -72,16 +80,26 @@ export function Loaded<T extends object>({ resource, children }: LoadedProps<T>)
   const { unreachableNodes = [] } = data as { unreachableNodes?: readonly number[] }
   return (
     <>
-      {error && (
-        <Notice tone="bad" title="This page is out of date">
-          <Text value={sentence(error.message)} /> Retrying automatically. Every node serves this
-          console.
-        </Notice>
-      )}
+      {error && <OutOfDate error={error} />}
       {!error && <Unreachable nodes={unreachableNodes} />}
       {children(data)}
     </>
   )
+}
+
+function OutOfDate({ error }: { error: RequestError }) {
+  return (
+    <Notice tone="bad" title="This page is out of date">
+      <Message value={sentence(error.message)} /> Retrying automatically. Every node serves this
+      console.
+    </Notice>
+  )
+}
+
+/** Reports a failure of any request of the page, unless `Loaded` already shows an error. */
+export function OtherFailure() {
+  const error = outdated.value.find((one) => one.error)?.error
+  return error !== undefined && shownErrors.value === 0 ? <OutOfDate error={error} /> : null
 }
 
 interface LoadedListProps<Row> extends Omit<TableProps<Row>, 'rows'> {
@@ -112,18 +130,20 @@ function Unreachable({ nodes }: { nodes: readonly number[] }) {
   )
 }
 
-/** Whether the data is recent enough to act on. A stalled node causes no error at first. */
+/** Whether the data is recent enough to act on. */
 export function isLive({ error, receivedAtMs = 0 }: Resource<unknown>): boolean {
   return error === undefined && nowMs.value - receivedAtMs < FRESH_MS
 }
 
-/** Shows the age of the data on a page. */
+/** Shows the age of the oldest data on a page, whose main resource is `of`. */
 export function Freshness({ of }: { of: Resource<unknown> }) {
   if (of.receivedAtMs === undefined) return null
-  const ageMs = Math.max(1000, nowMs.value - of.receivedAtMs)
+  const timesMs = [of, ...outdated.value].flatMap(({ receivedAtMs }) => receivedAtMs ?? [])
+  const ageMs = Math.max(1000, nowMs.value - Math.min(...timesMs))
+  const isCurrent = isLive(of) && outdated.value.length === 0
   return (
-    <span class={`freshness ${isLive(of) ? 'good' : 'warn'}`}>
-      {isLive(of) ? 'Live · ' : 'Updated '}
+    <span class={`freshness ${isCurrent ? 'good' : 'warn'}`}>
+      {isCurrent ? 'Live · ' : 'Updated '}
       {duration(ageMs)} ago
     </span>
   )

@@ -11,7 +11,10 @@ const TYPING_DELAY_MS = 150
 export interface Column<Row> {
   readonly label: string
   readonly cell: (row: Row) => ComponentChildren
-  /** `number` aligns right, `wide` takes the spare width, `minor` is hidden on a narrow screen. */
+  /**
+   * `number` aligns right, `wide` takes the spare width, `minor` is hidden on a narrow screen, and
+   * `action` stays in view while the table scrolls.
+   */
   readonly class?: string
   /** The value of the `sort` parameter, if the table can be sorted by this column. */
   readonly sort?: string

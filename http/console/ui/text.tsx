@@ -3,9 +3,9 @@ import { signal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import { commandOf } from '../../../base/shell-command.ts'
-import { CLIENT_FILE } from '../../api/common.ts'
+import { CLIENT_FILE, type Connection } from '../../api/common.ts'
 import { escapeOf, splitInvisible } from '../../api/display.ts'
-import { dateTime, duration, UNKNOWN } from '../format.ts'
+import { dateTime, duration, UNKNOWN, withConnection } from '../format.ts'
 import { clientFile, isUtc } from '../preferences.ts'
 import { href } from '../route.ts'
 import { IconButton } from './icon.tsx'
@@ -111,10 +111,10 @@ export function CopyButton({ text, label }: { text: string; label: string }) {
 const CLIENT_FILE_OPTION = ` --command-config ${CLIENT_FILE}`
 
 /** The options with which a command reaches this cluster. The shell loads them for all pages. */
-export const connectionOptions = signal<readonly string[]>([])
+export const connection = signal<Connection>({ options: [] })
 
 /** Puts the user's own client properties file into a command. */
-export function withOwnFile(command: string): string {
+function withOwnFile(command: string): string {
   const file = (clientFile.value ?? CLIENT_FILE).trim()
   const option = file === '' ? '' : ` ${commandOf('--command-config', [file])}`
   // A shell expands the tilde only outside quotation marks.
@@ -152,5 +152,24 @@ export function Command({ text: given }: { text: string }) {
 
 /** A command that the console composes itself, with the options that reach this cluster. */
 export function Example({ of }: { of: string }) {
-  return <Command text={commandOf(of, [], connectionOptions.value)} />
+  return <Command text={withConnection(of, connection.value)} />
 }
+
+/** Renders the parts that `pattern` captures as code, and completes the commands among them. */
+function withCode(text: string, pattern: RegExp) {
+  const parts = text.split(pattern).map((part, at) => {
+    if (at % 2 === 0) return <Text value={part} />
+    return (
+      <code>
+        <Text value={withOwnFile(withConnection(part, connection.value))} />
+      </code>
+    )
+  })
+  return <>{parts}</>
+}
+
+/** Renders a text that has code between backticks. */
+export const Prose = ({ text }: { text: string }) => withCode(text, /`([^`]+)`/)
+
+/** Renders an error or a summary, in which any backtick outside a command may belong to a name. */
+export const Message = ({ value }: { value: string }) => withCode(value, /`(odradek [^`]+)`/)

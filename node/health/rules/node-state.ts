@@ -72,7 +72,7 @@ export function* failingHandshakes(
     evidence:
       `${counted(counts.latest - first, 'handshake')} failed in the last minute, most recently ` +
       `with ${host}: ${reason.trim()}.`,
-    action: "Run `odradek doctor` with that client's settings.",
+    action: "Run `odradek doctor --command-config FILE` with that client's settings.",
   }
 }
 

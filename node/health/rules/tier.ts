@@ -77,7 +77,8 @@ export class TierHealth {
         evidence: `${message}. ${effect} ${this.#forecast()}`,
         evidenceNeeds,
         action:
-          'Fix the store or its settings; `odradek doctor` tests it. Add disk space if needed.',
+          'Fix the store or its settings; `odradek doctor FILE.properties` on a node tests it. ' +
+          'Add disk space if needed.',
       }),
     })
     return found
