@@ -72,7 +72,7 @@ function jobTests(): void {
     await all.ask(createTopic(q.client, 'jobs', 2, SHORT))
     await allow(all, 'cluster', 'kafka-cluster', 'alter')
     await allow(all, 'topic', 'jobs', 'read', 'write')
-    await allow(all, 'topic', 'dlq.jobs', 'all')
+    await allow(all, 'topic', 'jobs.dlq', 'all')
     const tick = { value: Buffer.from('tick') }
     // No order of workers and writers makes the topic a queue.
     for (const call of [1, 2].flatMap(() => [
@@ -208,11 +208,11 @@ function jobTests(): void {
 function letterTests(): void {
   const denied = async (all: Operated) => {
     const q = await SimQueue.open(all)
-    await allow(all, 'topic', 'dlq.jobs', 'describe')
-    const rejection = { code: 'unauthorized', message: /dlq\.jobs.*deadLetter: false/ }
+    for (const name of ['jobs.dlq', 'dlq.jobs']) await allow(all, 'topic', name, 'describe')
+    const rejection = { code: 'unauthorized', message: /jobs\.dlq.*deadLetter: false/ }
     await assert.rejects(q.work({}, fail), rejection)
     await (await q.work({ deadLetter: false }, idle)).close()
-    await allow(all, 'topic', 'dlq.jobs', 'create', 'read', 'write', 'describeConfigs')
+    await allow(all, 'topic', 'jobs.dlq', 'create', 'read', 'write', 'describeConfigs')
     await q.work({}, fail)
     await all.ask(q.add('job'))
     await q.drained()
@@ -277,34 +277,34 @@ function letterTests(): void {
       { [optIn]: 'false' },
       { [optIn]: null },
     ]) {
-      await assert.rejects(configure(all, change, 'dlq.jobs'))
+      await assert.rejects(configure(all, change, 'jobs.dlq'))
     }
-    await configure(all, { [optIn]: 'false', 'queue.retention.hold.bytes': '0' }, 'dlq.jobs')
+    await configure(all, { [optIn]: 'false', 'queue.retention.hold.bytes': '0' }, 'jobs.dlq')
   })
 
   scenario('frees the dead letters of a deleted queue', async (all) => {
     const q = await SimQueue.open(all)
     const worker = await q.work({}, fail)
-    await configure(all, SHORT, 'dlq.jobs')
+    await configure(all, SHORT, 'jobs.dlq')
     await all.ask(q.add('job'))
     await runFor(all, 15_000)
     await worker.close()
-    assert.equal(await storedIn(all, q, 'dlq.jobs'), 1)
+    assert.equal(await storedIn(all, q, 'jobs.dlq'), 1)
     await all.ask(deleteTopic(remoteRequests(q.client), 'jobs'))
     await runFor(all, 15_000)
-    assert.equal(await storedIn(all, q, 'dlq.jobs'), 0)
+    assert.equal(await storedIn(all, q, 'jobs.dlq'), 0)
   })
 
   scenario('keeps a failed job in its queue while the dead-letter topic is full', async (all) => {
     const q = await SimQueue.open(all)
     await q.work({}, fail)
-    await configure(all, { ...SHORT, 'queue.retention.hold.bytes': '1000' }, 'dlq.jobs')
+    await configure(all, { ...SHORT, 'queue.retention.hold.bytes': '1000' }, 'jobs.dlq')
     for (const job of ['x'.repeat(2000), 'blocked']) {
       await all.ask(q.add(job))
       await runFor(all, 15_000)
     }
     await all.says(1, /share.dead_letter_failed/)
-    assert.match(q.lines.join(), /odradek queue discard jobs --group jobs --dead-letter dlq\.jobs/)
+    assert.match(q.lines.join(), /odradek queue discard jobs --group jobs --dead-letter jobs\.dlq/)
     assert.equal(await all.ask(q.inspect().discard({})), 1)
     await q.drained()
     assert.equal((await q.counts()).failed, 1)

@@ -26,7 +26,7 @@ const addAll = (all: Operated, q: SimQueue, keys: Iterable<string>) =>
   all.ask(Promise.all([...keys].map((key, at) => q.add(`${key}${at}`, { key }))))
 
 function marksOf({ client }: SimQueue): ReplayMarks {
-  const place = { topic: 'dlq.jobs', partition: 0 }
+  const place = { topic: 'jobs.dlq', partition: 0 }
   return new ReplayMarks(remoteRequests(client), place, { topic: 'jobs', group: 'jobs' })
 }
 
@@ -149,7 +149,7 @@ describe('chaos-tests/sim: the keys of a queue', () => {
       const { groupId } = marksOf(q)
       const partitions = [{ partitionIndex: 0, committedOffset: 0, committedMetadata: '' }]
       const member = { groupId, generationIdOrMemberEpoch: -1, memberId: '' }
-      const body = { ...member, topics: [{ name: 'dlq.jobs', partitions }] }
+      const body = { ...member, topics: [{ name: 'jobs.dlq', partitions }] }
       const request = { to: { group: groupId }, api: offsetCommit, body, newestVersion: 4 }
       const asked = ask(remoteRequests(q.client), request, (response) => response)
       return (await all.ask(asked)).topics[0]!.partitions[0]!.errorCode

@@ -109,14 +109,14 @@ describe('chaos-tests/sim: the jobs behind an old one', () => {
         if (!isFixed) throw new Reject('no')
         runs.push(job)
       })
-      await configure(all, LIMITS, 'dlq.jobs')
+      await configure(all, LIMITS, 'jobs.dlq')
       for (const job of ['stuck', 'old']) await all.ask(q.add(job, { key: job }))
       for (let round = 0; round < 15; round++) {
         await all.ask(q.add(PADDING.repeat(4), { key: 'noisy' }))
         await runFor(all, 2000)
         assert.equal(await all.ask(q.inspect().discard({ key: 'noisy' })), 1)
       }
-      for (const topic of ['dlq.jobs', 'jobs']) await assertSmall(all, topic)
+      for (const topic of ['jobs.dlq', 'jobs']) await assertSmall(all, topic)
       assert.equal((await q.counts()).failed, 1)
       const letters = await all.ask(q.inspect().deadLetters({}, string))
       isFixed = true

@@ -192,7 +192,7 @@ function groupTests(): void {
     await all.ask(Promise.all([a.add('job'), b.add('job')]))
     await runFor(all, 10_000)
     assert.deepEqual(await a.counts(group), { ...NONE_LEFT, waiting: 1 })
-    assert.deepEqual(await all.read('dlq.b'), ['job'])
+    assert.deepEqual(await all.read('b.dlq'), ['job'])
     const own = await all.ask(readQueueSettings(remoteRequests(b.client), { queue: 'b', group }))
     assert.equal(own.get('share.record.lock.duration.ms'), '30000')
   })
