@@ -212,7 +212,8 @@ function letterTests(): void {
     const rejection = { code: 'unauthorized', message: /jobs\.dlq.*deadLetter: false/ }
     await assert.rejects(q.work({}, fail), rejection)
     await (await q.work({ deadLetter: false }, idle)).close()
-    await allow(all, 'topic', 'jobs.dlq', 'create', 'read', 'write', 'describeConfigs')
+    for (const name of ['jobs.dlq', 'dlq.jobs'])
+      await allow(all, 'topic', name, 'create', 'read', 'write', 'describeConfigs')
     await q.work({}, fail)
     await all.ask(q.add('job'))
     await q.drained()
