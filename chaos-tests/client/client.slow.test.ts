@@ -70,7 +70,7 @@ describe('odradek/client', () => {
     await assert.rejects(async () => jobs.add({ tags: new Set(['a']) }), /the Set in tags/)
     await jobs.add(job)
     await eventually('it has run', () => seen.length > 0)
-    assert.deepEqual(seen, [job])
+    assert.deepEqual(seen, [{ ...job, size: BigInt(String(job.size)) }])
   })
 
   it('rejects options for an admin method that takes none', async () => {
