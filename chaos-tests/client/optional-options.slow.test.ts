@@ -121,7 +121,7 @@ describe('an optional option', () => {
         .mapAsync('same', async (value) => value, unset('MapAsyncOptions'))
         .distinct('first', unset('DistinctOptions'))
       input.window(tumbling('1s', { ...unset('Grace'), grace: '0s' })).count('windows')
-      input.each('copy', unset('EachOptions'), (value, { key, send }) =>
+      input.each('copy', { ...unset('EachOptions'), sendsTo: [counts] }, (value, { key, send }) =>
         send(counts, key, value, unset('SendOptions')),
       )
       t.table('copies', counts, unset('TableOptions'))

@@ -11,7 +11,6 @@ import { deleteOffsets } from '../../libraries/client/admin/groups.ts'
 import { applyWholeReset } from '../../libraries/client/admin/offsets.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { committedTopics } from '../../libraries/client/admin/stream-rebuild.ts'
-import { readDescription } from '../../libraries/client/admin/stream-topics.ts'
 import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { PARTITIONERS } from '../../libraries/client/partitioner.ts'
 import {
@@ -383,6 +382,21 @@ describe('the state and the offsets of a stream application', () => {
       assert.equal(configs['segment.bytes']!.value, String(4 * 1024 * 1024))
     }))
 
+  it('do not skip the deleted changes of a table without saying so', () =>
+    play('table gap', 1, async (stage) => {
+      const copy = app('meter', (t) => ({ sums: t.table('rows', usage) }))
+      const move = (to: 'earliest' | 'latest') =>
+        stage.ask(stage.admin.resetOffsets('meter', { topic: 'usage', to }))
+      await stage.write(1)
+      await stage.expect(copy)
+      await stage.write(2)
+      await stage.expire(16)
+      await move('latest')
+      await stage.expectStop(copy, /offsets 8 to 15 of usage-0 were deleted.*--to beginning/)
+      await move('earliest')
+      await stage.expect(copy, 1)
+    }))
+
   it('can be moved back from a skip, but not past the checkpoint', () =>
     play('undo', 1, async (stage) => {
       const move = (to: 'latest' | number) => stage.ask(stage.admin.resetOffsets('meter', { to }))
@@ -691,22 +705,19 @@ describe('an input that gains partitions', () => {
       await stage.expect(after, 6)
     }))
 
-  for (const partitioner of ['java', 'librdkafka'] as const) {
-    it(`stores a form that only Java's placement leaves unchanged, with ${partitioner}`, () =>
-      play('form', 3, async (stage) => {
-        // A library that cannot inherit a partitioner rejects a store whose form has changed.
-        const form = async () =>
-          (await stage.ask(readDescription(stage.requests, 'meter'))).topology!['sums']!.form
-        stage.partitionOf = (key, count) => PARTITIONERS[partitioner]!(Buffer.from(key), count)!
-        await stage.write(1)
-        await stage.expect(meter())
-        const before = await form()
-        for (const program of [rekeyed(), meter(true)]) {
-          await stage.expect(program)
-          assert.equal((await form()) === before, partitioner === 'java')
-        }
-      }))
-  }
+  it('keeps state whose stored form has the mark of an inherited partitioner', () =>
+    play('form', 3, async (stage) => {
+      stage.partitionOf = (key, count) => PARTITIONERS['librdkafka']!(Buffer.from(key), count)!
+      await stage.write(1)
+      await stage.expect(meter())
+      await stage.expect(rekeyed())
+      const { topology: stored } = stage.lastRun!.topology
+      const mark = ' with an inherited partitioner, which needs a newer version of odradek,'
+      const value = { ...stored, sums: { ...stored['sums'], form: stored['sums']!.form + mark } }
+      await stage.site.write('meter-__topology-changelog', [{ key: 'topology', value }])
+      await stage.write(1)
+      await stage.expect(meter(true))
+    }))
 
   it('is read to its end after a release that wrote no checkpoints', () =>
     play('added', 1, async (stage) => {

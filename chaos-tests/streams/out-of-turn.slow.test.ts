@@ -150,8 +150,10 @@ describe('a record that is written after its turn, but within quiet', () => {
         const random = new SimRandom(`shared ${seed}`)
         const bench = new Bench(random.split('schedule'), 1, 1, () =>
           app('counts', (t) => {
-            // A table has no changelog if its writer is not declared.
-            t.each('copy', numbersIn('left'), {}, (value, { key, send }) => send(LOOP, key, value))
+            const options = { sendsTo: [LOOP] }
+            t.each('copy', numbersIn('left'), options, (value, { key, send }) =>
+              send(LOOP, key, value),
+            )
             if (isTable) t.table('rows', LOOP)
             else t.stream(LOOP).to(numbersIn(LINES.name))
           }),

@@ -63,7 +63,9 @@ function programOf(kind: keyof typeof KINDS, { hasKeyBy, lookup, partitioner }: 
     }
     KINDS[kind].build(usage)
   })
-  return Object.assign(program, { accepted: ['state', 'state-left', 'state-right'] })
+  // The entry after the names covers the removal of a keyBy that a name has been used for.
+  const accepted = ['state', 'state-left', 'state-right', 'state: keys of usage']
+  return Object.assign(program, { accepted })
 }
 
 function write(site: Site, name: string, partitioner: Partitioner, values: number[]) {

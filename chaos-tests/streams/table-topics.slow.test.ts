@@ -68,31 +68,42 @@ describe('a table whose tombstones were compacted while it was stopped', () => {
     assert.ok((await site.read('items', 1)).every(([key]) => key !== 'erased'))
   }
 
-  for (const isAccepted of [false, true]) {
-    const choice = isAccepted ? 'it is accepted' : 'the tombstone is written again'
-    it(`stops before a lookup until ${choice}`, () =>
+  for (const isGrouped of [false, true]) {
+    it(`stops before a lookup${isGrouped ? ' in another task' : ''} until it is accepted`, () =>
       Site.play('looked up', async (site) => {
         const billing = () =>
           app('shop', (t) => {
+            const items = t.table('items', numbers('items'))
+            const sum = { init: () => 0, add: (a: number, b: number) => a + b }
+            const prices = isGrouped
+              ? items
+                  .groupBy('by-key', (_, key) => key, string)
+                  .aggregate('sums', { ...sum, subtract: (a, b) => a - b })
+              : items
             t.stream(numbers('orders'))
-              .leftLookup(t.table('items', numbers('items')), (_, price) => price ?? 0)
+              .leftLookup(prices, (_, price) => price ?? 0)
               .to(numbers('out'))
           })
         await missTombstone(site, billing, [{ key: 'erased', value: 1 }])
+        let accepted = ['items']
         for (const name of ['a', 'b']) {
-          const stopped = site.launch(name, billing).then((run) => run.finished)
+          const program = Object.assign(billing(), { accepted: ['items'] })
+          const stopped = site.launch(name, () => program).then((run) => run.finished)
           const message = stopped.then(() => 'closed', String)
           await site.runFor(10_000)
-          assert.match(await Promise.race([message, 'running']), /keys erased.*accept: \['items'\]/)
+          const entry = /items: before [^']+/.exec(await Promise.race([message, 'running']))
+          assert.ok(entry, 'the application has not stopped')
+          accepted = [entry[0]]
           await site.all.ask(site.running.get(name)!.end())
           site.running.delete(name)
         }
-        if (!isAccepted) await site.write('items', [{ key: 'erased', value: null }])
-        await site.start('c', () => Object.assign(billing(), isAccepted && { accepted: ['items'] }))
+        await site.start('c', () => Object.assign(billing(), { accepted }))
         await site.runFor(2000)
         await site.write('orders', [{ key: 'erased', value: 1 }])
-        const prices = (await site.read('out', 2)).map(([, price]) => price)
-        assert.deepEqual(prices, [isAccepted ? 0 : 40, 0])
+        assert.deepEqual(
+          (await site.read('out', 2)).map(([, price]) => price),
+          [0, 0],
+        )
       }))
   }
 

@@ -163,13 +163,7 @@ export function app<R>(name: string, build: (t: Builder) => R): App<R> {
   }
   checkSameTime(flow.nodes)
   for (const part of parts) declaredIn(part)
-  const definition = {
-    name,
-    parts,
-    globals: flow.globals,
-    guards: flow.guards,
-    loops: new Set<string>(),
-  }
+  const definition = { name, parts, globals: flow.globals, guards: flow.guards }
   return {
     ...definition,
     made,

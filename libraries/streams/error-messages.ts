@@ -9,8 +9,8 @@ import { KafkaError } from '../client/errors.ts'
 import type { Truncation } from '../client/fetcher.ts'
 import { explainConnection } from '../client/options/connection-errors.ts'
 import { isTransient } from '../client/retry.ts'
+import type { Reason } from './doubts.ts'
 import type { Definition } from './graph/definition.ts'
-import { StateError } from './state-error.ts'
 
 export function isUnknownTopic(error: unknown): error is KafkaError {
   return error instanceof KafkaError && error.code === UNKNOWN_TOPIC_OR_PARTITION
@@ -46,15 +46,19 @@ export function unwritable(topic: string, error: unknown): unknown {
   return error
 }
 
-export function lostTopic({ name }: Definition, topic: string): UserError {
-  return new StateError(
+export function lostTopic(name: string, topic: string): Reason {
+  const text =
     `the internal topic ${topic} was deleted or replaced, so the state of ${name} no longer ` +
-      `matches its offsets. Restore all topics of ${name} from one backup`,
-  )
+    `matches its offsets. Restore all topics of ${name} from one backup`
+  return { text, needsInput: true }
 }
 
 /** Explains an offset that its partition no longer has. A shift moves only committed offsets. */
-export function outOfRange({ name }: Definition, reset: Truncation, isCommitted: boolean) {
+export function outOfRange(
+  { name }: Pick<Definition, 'name'>,
+  reset: Truncation,
+  isCommitted: boolean,
+) {
   const { topic, partition, fromOffset, toOffset } = reset
   const moveTo = (to: string) => {
     const flags = isCommitted ? ['--shift', 0] : ['--topic', `${topic}:${partition}`, '--to', to]

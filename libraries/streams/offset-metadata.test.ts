@@ -5,22 +5,24 @@ import { metadataOf, progressIn } from './offset-metadata.ts'
 
 describe('libraries/streams/offset-metadata', () => {
   const processed = { toOffset: 9, last: { ms: 5, tie: '\xff\0 1', offset: 8 } }
-  const progress = { timeMs: 4, reachedMs: 6, processed, loops: ['a b 1'], migrated: [1, 0, 2] }
+  const progress = { timeMs: 4, reachedMs: 6, processed, followers: ['a b 1'], migrated: [1, 0, 2] }
 
   it('writes short and long notes as one word', () => {
     for (const length of [1, 500]) {
-      const noted = { ...progress, loops: Array<string>(length).fill('a b 1') }
+      const noted = { ...progress, followers: Array<string>(length).fill('a b 1') }
       const metadata = metadataOf('shop-1', noted)
       assert.deepEqual(progressIn(metadata), noted)
-      assert.partialDeepStrictEqual(jsonIn(metadata.split(' ').at(-1)), { loops: noted.loops })
+      assert.partialDeepStrictEqual(jsonIn(metadata.split(' ').at(-1)), {
+        followers: noted.followers,
+      })
     }
   })
 
   it('reads notes that were stored as one integer', () => {
-    const json = Buffer.from('{"loops":["a b 1"]}')
+    const json = Buffer.from('{"followers":["a b 1"]}')
     for (const bytes of [json, Buffer.concat([Buffer.of(1), deflateRawSync(json)])]) {
       const metadata = `shop-1 4 6 -1 -1 -1 -1 ${BigInt(`0x${bytes.toString('hex')}`)}`
-      assert.deepEqual(progressIn(metadata), { timeMs: 4, reachedMs: 6, loops: ['a b 1'] })
+      assert.deepEqual(progressIn(metadata), { timeMs: 4, reachedMs: 6, followers: ['a b 1'] })
     }
   })
 

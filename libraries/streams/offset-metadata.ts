@@ -21,7 +21,7 @@ const METADATA = /^(\S*(?: -?\d+)+)(?: ([{z].*))?$/s
 export function metadataOf(transactionalId: string, progress: Progress): string {
   const { timeMs = -1, reachedMs = -1, processed, delayMs = -1, keys, isFirstBacklog } = progress
   const { toOffset = -1, last, hasNoTie } = processed ?? {}
-  const { loggedAs, loops, followers, samples, reports, ahead, isPinned, keyDefaults } = progress
+  const { loggedAs, gap, followers, samples, reports, ahead, isPinned, keyDefaults } = progress
   const tie = hasNoTie ? undefined : last?.tie
   const ofStores = {
     loggedAs,
@@ -30,7 +30,7 @@ export function metadataOf(transactionalId: string, progress: Progress): string 
     isFirstBacklog,
     ...migrationNotesOf(progress),
   }
-  const json = JSON.stringify({ ...ofStores, loops, followers, samples, reports, ahead, tie, keys })
+  const json = JSON.stringify({ ...ofStores, gap, followers, samples, reports, ahead, tie, keys })
   const notes = json === '{}' ? -1 : wordOf(json)
   const sorted = [toOffset, last?.ms ?? -1, last?.offset ?? -1]
   const fields = [timeMs, reachedMs, ...sorted, delayMs, notes]

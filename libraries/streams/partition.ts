@@ -34,6 +34,9 @@ export type PropertyOrder = readonly [set: number, order: number]
 /** The checksum of each default in the schema of a store's keys, by the path of its field. */
 export type KeyDefaults = Readonly<Record<string, number>>
 
+/** The fields of a `TableGap`. */
+export type GapNote = readonly [firstEnd: number, fromMs: number, toMs: number, toOffset: number]
+
 /** The findings of the check of a topic's keys. */
 export interface KeyNotes {
   /** The partitioner that the program declared at the time. */
@@ -47,8 +50,8 @@ export interface KeyNotes {
 export interface Notes extends MigrationNotes {
   /** The name of the table whose changelog has the topic's rows as of the offset. */
   readonly loggedAs?: string
-  /** The handlers that are known to write to input topics, as `HANDLER TOPIC`. */
-  readonly loops?: readonly string[]
+  /** For a table that is looked up, the rows that compaction removed before they were read. */
+  readonly gap?: GapNote
   /** The operators that releases have added to tables, and that the committer's program has. */
   readonly followers?: readonly string[] | undefined
   /** The samples of the tables that are restored with this partition, by operator name. */

@@ -10,15 +10,14 @@ import type { Position } from './partition.ts'
 const COORDINATOR_WAIT_MS = 60_000
 
 export interface GroupPosition extends Position {
-  /** False if a tool or the coordinator has set the offset. */
-  readonly hasMetadata: boolean
-  readonly hasTransactionalId: boolean
+  /** Empty if a tool or the coordinator has set the offset. */
+  readonly metadata: string
 }
 
 /** Returns all the positions of the group, without waiting for open transactions. */
 export async function committedPositions(
   cluster: Cluster,
-  app: Definition,
+  app: Pick<Definition, 'name'>,
 ): Promise<GroupPosition[]> {
   const options = { requireStable: false, timeoutMs: cluster.options.timeoutMs }
   const topics = await persist(
@@ -32,14 +31,7 @@ export async function committedPositions(
   return topics.flatMap(({ name: topic, partitions }) => {
     const committed = partitions.filter(({ committedOffset }) => committedOffset >= 0)
     return committed.map(({ partitionIndex: partition, committedOffset: offset, metadata }) => {
-      return {
-        topic,
-        partition,
-        offset,
-        hasMetadata: Boolean(metadata),
-        hasTransactionalId: metadata?.startsWith(`${app.name}-`) === true,
-        ...progressIn(metadata ?? ''),
-      }
+      return { topic, partition, offset, metadata: metadata ?? '', ...progressIn(metadata ?? '') }
     })
   })
 }

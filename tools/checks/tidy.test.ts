@@ -116,6 +116,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['libraries/streams/flow/tables/table.ts', 'node:buffer', 'isUtf8: pure'],
   ['libraries/streams/flow/flow.test.ts', 'Date', 'a type that JSON does not preserve'],
   ['libraries/streams/flow/calls/each.test.ts', 'Date', 'a type that JSON does not preserve'],
+  ['libraries/streams/tasks/table-gap.ts', 'Date', 'parses the time in an entry of accept'],
   ['libraries/streams/flow/source-options.ts', 'Date', 'the type of an option'],
   ['base/crc32c.ts', 'node:zlib', 'synchronous and pure'],
   ['libraries/client/group/metadata-json.ts', 'node:zlib', 'synchronous and pure'],
@@ -270,7 +271,7 @@ const GRAPH: Readonly<Record<string, string>> = {
   'http/console': 'base wire http',
   testing: 'base wire security proto client kafka config metadata registry cluster-file node http',
   cli:
-    'base wire security proto tier client schemas kafka config metadata registry ' +
+    'base wire security proto tier client streams schemas kafka config metadata registry ' +
     'cluster-file node http testing',
   'tools/rig': 'base wire client',
 }

@@ -68,7 +68,10 @@ const CHECKED: readonly Definition[] = [
     name: 'streams',
     description: 'Stream processing, also on Apache Kafka and compared with Kafka Streams',
     suites: /^chaos-tests\/streams\//,
-    commands: ['npm test -- --long chaos-tests/streams/model.test.ts'],
+    commands: [
+      'npm test -- --long chaos-tests/streams/model.test.ts',
+      'npm test -- --long chaos-tests/streams/history.slow.test.ts',
+    ],
   },
   {
     name: 'queues',

@@ -93,7 +93,8 @@ const STAGES: readonly Stage<Events, Row>[] = [
     compute: (rows) => {
       return rekeyed(rows).map((row) => ({
         ...row,
-        n: row.n + (priceOf(row.key, row.orderMs) ?? 0),
+        // A miss takes the row of the next second.
+        n: row.n + (priceOf(row.key, row.orderMs) ?? priceOf(row.key, row.orderMs + 1000) ?? 0),
       }))
     },
   },

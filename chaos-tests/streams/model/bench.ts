@@ -215,6 +215,8 @@ export class Bench {
         backupOf,
       },
       isEager: false,
+      // All records of a program are within a second.
+      looksAhead: false,
       commitEveryMs: 0,
       log: () => {},
       onFinished: () => {},
@@ -241,7 +243,6 @@ export class Bench {
         )
       })
     })
-    for (const position of positions) tasks.learn(position)
     const access = {
       open: this.#restore,
       backupOf,

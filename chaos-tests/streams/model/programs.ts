@@ -41,8 +41,6 @@ interface Context {
   /** A number that varies the operator's parameters. */
   readonly n: number
   readonly later: Setting['later']
-  /** Whether a handler declares the topic that it sends to, which it must if that meets another. */
-  readonly mustDeclare: boolean
   stream(suffix: string): Numbers
   table(suffix: string, kind?: TopicKind): Table<string, number>
 }
@@ -91,11 +89,7 @@ function unwindowed(stream: Stream<Windowed<string>, number>, name: string): Num
 const boundsOf = (n: number) => ({ before: n % 3, after: 2 + (n % 7), grace: n % 4 })
 
 /** Counts a key's records, and emits the count some time after the last one, or repeatedly. */
-function reminders(
-  stream: Numbers,
-  { name, n, later, mustDeclare }: Context,
-  isSent: boolean,
-): Numbers {
+function reminders(stream: Numbers, { name, n, later }: Context, isSent: boolean): Numbers {
   const loop = numbersIn(`${name}-loop`)
   type Out = {
     key: string
@@ -111,7 +105,7 @@ function reminders(
       emits: json<number>(),
       ...(n % 3 === 0 && { ttl: 9 }),
       ...(isSent && { [LOOP]: loop.name }),
-      ...(isSent && mustDeclare && { sendsTo: [loop] }),
+      ...(isSent && { sendsTo: [loop] }),
       onTimer: (context) =>
         later(() => {
           const { state, timer, timestampMs } = context
@@ -279,8 +273,6 @@ export const OPERATORS: Readonly<Record<string, (stream: Numbers, context: Conte
   },
 }
 
-const ONE_INPUT = ['filter', 'keyBy', 'aggregate', 'tumbling', 'session', 'timers through a topic']
-
 export class Program {
   readonly operators: readonly string[]
   /** The topics that other programs write. They are known once the program has been built. */
@@ -333,8 +325,7 @@ export class Program {
           backdate: false,
         })
       }
-      const mustDeclare = !this.operators.slice(at + 1).every((one) => ONE_INPUT.includes(one))
-      const context = { t, name, mustDeclare, n: this.#numbers[at]!, later, table }
+      const context = { t, name, n: this.#numbers[at]!, later, table }
       stream = OPERATORS[operator]!(stream, {
         ...context,
         stream: (suffix) => streamOf(`${name}-${suffix}`),

@@ -2,7 +2,11 @@
 
 import type { ResetStep } from '../../../libraries/client/admin/offsets.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
-import { conflict, currentCheckpoints } from '../../../libraries/client/admin/stream-apps.ts'
+import {
+  conflict,
+  currentCheckpoints,
+  unlessDenied,
+} from '../../../libraries/client/admin/stream-apps.ts'
 import {
   committedTopics,
   rebuildAdvice,
@@ -14,6 +18,14 @@ import {
   TOPOLOGY_SUFFIX,
 } from '../../../libraries/client/admin/stream-topics.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { factsOf } from '../../../libraries/streams/release/facts.ts'
+import { verdictOf } from '../../../libraries/streams/release/verdict.ts'
+
+/** Returns why the last version of an application would not start, unless an ACL hides that. */
+export async function obstaclesOf(cluster: Cluster, app: string): Promise<string[] | undefined> {
+  const facts = await factsOf(cluster, app).catch(unlessDenied)
+  return facts && verdictOf(facts).reasons.map(({ text }) => text)
+}
 
 /** Throws UserError unless the input of an application can rebuild its `own` topics. */
 export async function checkCanRebuild(cluster: Cluster, app: string, own: readonly string[]) {

@@ -16,7 +16,7 @@ import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../
 import { ask } from '../../confirm.ts'
 import { type Format, print, printRows, printStatus } from '../../output.ts'
 import { removeTopics } from '../topics/remove-topics.ts'
-import { checkCanRebuild, planResume } from './streams-state.ts'
+import { checkCanRebuild, obstaclesOf, planResume } from './streams-state.ts'
 import { likelyTopics, provenTopics, topicsOf } from './streams-topics.ts'
 
 interface Found {
@@ -108,8 +108,10 @@ async function describe(cluster: Cluster, app: string, format: Format): Promise<
   const reads = await lagOf(cluster, app)
   const isStored = own.some(({ name, isOnline }) => isOnline && name === app + TOPOLOGY_SUFFIX)
   const input = isStored ? await verdictOrUnknown(once(remoteRequests(cluster)), app) : undefined
+  const isStopped = isStored && processes.length === 0 && own.every(({ isOnline }) => isOnline)
+  const obstacles = isStopped ? await obstaclesOf(cluster, app) : undefined
   if (format === 'json' || format === 'ndjson') {
-    print(JSON.stringify({ app, state, processes, topics, reads, input }, null, 2))
+    print(JSON.stringify({ app, state, processes, topics, reads, input, obstacles }, null, 2))
     return
   }
   printStatus(`application ${app}  state ${state}  processes ${processes.length}`)
@@ -131,6 +133,7 @@ async function describe(cluster: Cluster, app: string, format: Format): Promise<
     ],
     format,
   )
+  for (const text of obstacles ?? []) printStatus(`${app} cannot start: ${text}`)
   if (input?.is === 'complete') printStatus(`The input can rebuild the state of ${app}`)
   else if (input !== undefined) printStatus(rebuildAdvice(app, input))
 }

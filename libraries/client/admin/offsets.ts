@@ -17,7 +17,6 @@ import { byTopic, commitTopicsOf, isCoordinatorElsewhere } from '../group/offset
 import { lookUpOffsets, lookUpRanges } from './offset-lookup.ts'
 import { type AdminRequests, ask, succeeded, type Target } from './requests.ts'
 import { checkedMoves } from './stream-apps.ts'
-import { isRepartitionTopic, TOPOLOGY_SUFFIX, topicIds } from './stream-topics.ts'
 import type { GroupOffset } from './types.ts'
 
 /** A group, and whether it is a share group, whose offsets have requests of their own. */
@@ -135,11 +134,6 @@ export async function planReset(
   )
   const isShift = typeof to === 'object' && 'shift' in to
   const wanted = selection ?? (isShift ? undefined : byTopic(current).map(([topic]) => ({ topic })))
-  // An application would process records again without the metadata of its offsets.
-  const keepsUnmoved =
-    isShift &&
-    (known.some(({ topic }) => isRepartitionTopic(group, topic)) ||
-      (await topicIds(requests, [group + TOPOLOGY_SUFFIX])).size > 0)
   const steps: ResetStep[] = []
   for (const [topic, row] of byTopic(wanted ? await selected(requests, wanted) : known)) {
     const partitions = [...new Set(row.map(({ partition }) => partition))]
@@ -157,11 +151,10 @@ export async function planReset(
         end,
       }
       const offset = wantedOffset(step, to, timed?.get(partition) ?? -1)
-      const next = Math.min(Math.max(offset, start), end)
-      steps.push({ ...step, next, ...(keepsUnmoved && next === step.current && { isKept: true }) })
+      steps.push({ ...step, next: Math.min(Math.max(offset, start), end) })
     }
   }
-  return checkedMoves(requests, group, steps)
+  return checkedMoves(requests, group, steps, isShift)
 }
 
 async function selected(

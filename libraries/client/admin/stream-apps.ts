@@ -93,8 +93,17 @@ export async function currentCheckpoints(requests: AdminRequests, app: string) {
 export async function checkedMoves<M extends Move>(
   requests: AdminRequests,
   group: string,
-  moves: M[],
+  given: M[],
+  isShift: boolean,
 ): Promise<M[]> {
+  // An application would process records again without the metadata of its offsets.
+  const keepsUnmoved =
+    isShift &&
+    (given.some(({ topic }) => isRepartitionTopic(group, topic)) ||
+      (await topicIds(requests, [group + TOPOLOGY_SUFFIX])).size > 0)
+  const moves = given.map((one) =>
+    keepsUnmoved && one.next === one.current ? { ...one, isKept: true } : one,
+  )
   if (!(await hasStreamState(requests, group))) return moves
   const isRewind = moves.some(({ current, next }) => next < (current ?? 0))
   const checkpoints = isRewind ? await currentCheckpoints(requests, group).catch(unlessDenied) : []

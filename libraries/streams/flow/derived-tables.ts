@@ -49,10 +49,10 @@ export function derivedTables(wiring: Wiring, table: Node) {
   const mapped = (kind: string, probe: Probe, change: Change, codec: Codec<unknown>) => {
     const store = { ...storeOf(probe.name, codec), detail: `of ${kind}` }
     const check = checkOf(wiring, store)
-    const compute: Compute = (after, key) =>
+    const compute: Change = (after, key) =>
       after === undefined ? after : check(inheritDigits(change(after, key), after), key)
-    const probes = [probe]
-    return wiring.table(add(derived(kind, [changesOf(table)], store, compute), { probes }))
+    const more = { probes: [probe], derive: compute }
+    return wiring.table(add(derived(kind, [changesOf(table)], store, compute), more))
   }
   const joined = (kind: 'join' | 'leftJoin' | 'outerJoin') => {
     return (name: string, given: object, combine: Combine, codec = wiring.json) => {

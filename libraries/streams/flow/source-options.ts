@@ -60,7 +60,10 @@ export interface TableOptions<K = unknown, V = unknown>
 }
 
 export interface LookupOptions {
-  /** How long a record without a row waits for one. Later records of its partition wait too. */
+  /**
+   * How long a record without a row waits for one. Later records of its partition wait too.
+   * Default: 1 second for a table of a topic and its `filter` or `map`, unless it is global.
+   */
   readonly wait?: Duration | undefined
 }
 

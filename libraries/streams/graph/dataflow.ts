@@ -33,8 +33,7 @@ export class Dataflow {
   readonly #parts = new Map<Node, Part>()
   readonly #takers = new Map<Node, Taker[]>()
 
-  /** `loops` has `HANDLER TOPIC` for each handler that is known to send to an input topic. */
-  constructor(parts: readonly Part[], loops: Iterable<string> = []) {
+  constructor(parts: readonly Part[]) {
     this.parts = parts
     this.nodes = parts.flatMap(({ nodes }) => nodes)
     for (const part of parts) for (const node of part.nodes) this.#parts.set(node, part)
@@ -50,11 +49,6 @@ export class Dataflow {
         if (!this.isFeedback(node, topic) && !this.hasOwnTime(node, topic))
           this.#addWriter(node, topic)
       }
-    }
-    for (const loop of [...loops].sort()) {
-      const [name, topic] = loop.split(' ')
-      const node = this.nodes.find(({ calls }) => calls?.name === name)
-      if (node !== undefined && this.canLoop(node, topic!)) this.#addWriter(node, topic!)
     }
   }
 
@@ -121,18 +115,6 @@ export class Dataflow {
       return writers.map((one) => this.partOf(one))
     })
     return this.sourcesOf(topic).some((reader) => upstream.has(this.partOf(reader)))
-  }
-
-  /** Whether a handler's records can be ordered if it turns out to send them to a topic. */
-  canLoop(handler: Node, topic: string): boolean {
-    const isRead = this.sourcesOf(topic).some(({ source }) => !source!.isOwn)
-    return (
-      handler.kind === 'each' &&
-      isRead &&
-      !isDeclared(handler, topic) &&
-      !this.isCyclic(handler, topic) &&
-      !this.hasOwnTime(handler, topic)
-    )
   }
 
   /** Whether the results of an operator depend on the order in which it receives records. */

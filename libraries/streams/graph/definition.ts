@@ -15,10 +15,10 @@ export interface Definition {
   readonly globals: readonly Store[]
   /** The guard of each aggregation, by store name. */
   readonly guards: ReadonlyMap<string, ValueGuard>
-  /** The handlers that have been seen to send to an input topic, as `HANDLER TOPIC`. */
-  readonly loops: Set<string>
   /** See `StartOptions.accept`. */
   readonly accepted?: readonly string[] | undefined
+  /** The doubts that the same entries of `accept` have overruled in earlier starts, and in this. */
+  readonly consent?: { spent: readonly string[]; readonly used: Set<string> }
 }
 
 export function hasState({ parts }: Definition): boolean {

@@ -53,6 +53,8 @@ export interface Node {
   readonly reads?: readonly Node[]
   /** The table, which can be global, in which the records of a stream look up their rows. */
   readonly lookedUp?: Node
+  /** For a table's `filter` or `map`, returns its row for one of its input, or undefined. */
+  readonly derive?: (value: unknown, key: unknown) => unknown
   readonly source?: Source
   readonly store?: Store
   /** The topic that the node writes to. */
@@ -281,6 +283,10 @@ export interface TaskContext {
    * long, this throws, and the task undoes the record and tries it again later.
    */
   awaitRow(waitMs: number): void
+  /** Returns the first row that a key is about to get. Like `awaitRow`, it throws to wait. */
+  rowAhead(table: Node, key: unknown): unknown
+  /** Stops the application if the lookup may need a row that compaction has removed. */
+  checkRows(): void
   global(store: Store): CommittedStore
   load(store: Store): LoadedStore
   /** Registers an operator's state. Called once, while the operator opens. */

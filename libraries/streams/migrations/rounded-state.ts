@@ -8,7 +8,7 @@
  */
 import { bytesOf } from '../../../base/byte-text.ts'
 import { STRINGS_AND_NUMBERS } from '../../client/topics/decimals.ts'
-import { operatorOf, rejectDoubts } from '../doubts.ts'
+import { operatorOf, type Reason, stopFor } from '../doubts.ts'
 import { recordsOfBlock } from '../flow/joins/join-blocks.ts'
 import type { Definition } from '../graph/definition.ts'
 import type { LoadedStore, Node } from '../graph/graph.ts'
@@ -47,7 +47,7 @@ export async function checkRounded(
 
 async function scan(access: StoreAccess, app: Definition, position: Position, stores: Stores) {
   let [lowest, highest] = [Infinity, -Infinity]
-  const doubts = []
+  const doubts: Reason[] = []
   for (const node of storesWith(app, position.topic)) {
     const store = node.store!
     const { committed, seed } = stores.get(store.name)!
@@ -80,9 +80,9 @@ async function scan(access: StoreAccess, app: Definition, position: Position, st
       `${name} has state for ${keys.rounded} in partition ${position.partition}, which an ` +
       'earlier version of json() has probably rounded, so that records with the exact integer ' +
       'would not find it'
-    doubts.push({ name, text, needsInput: true })
+    doubts.push({ text, doubt: [name, 'rounded'], needsInput: true })
   }
-  rejectDoubts(app, doubts)
+  stopFor(app, doubts)
   return lowest > highest ? [] : [lowest, highest]
 }
 

@@ -9,28 +9,42 @@
 import { bytesOf } from '../../../base/byte-text.ts'
 import { commandOf } from '../../../base/shell-command.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
+import { lookUpRange } from '../../client/admin/offset-lookup.ts'
+import { remoteRequests } from '../../client/admin/requests.ts'
 import { CHOSEN, TRUNCATED } from '../../client/admin/stream-apps.ts'
 import {
   CHECKPOINTS_SUFFIX,
   type Checkpoint,
   isOwnMetadata,
-  isRepartitionTopic,
 } from '../../client/admin/stream-topics.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import type { CommittedPosition } from '../../client/group/offsets.ts'
-import { type Definition, hasState, sourcesOf } from '../graph/definition.ts'
+import type { Reason } from '../doubts.ts'
+import { outOfRange } from '../error-messages.ts'
 import { metadataOf, progressIn, transactionalIdIn } from '../offset-metadata.ts'
 import { keyOf, type Output, type Position, type TopicPartition } from '../partition.ts'
 import { TopicChangelog } from '../state/changelog.ts'
 import { StateError } from '../state-error.ts'
+import type { Outline } from './outline.ts'
 
 /** What a group has for a partition. */
 export type Found = TopicPartition & Pick<CommittedPosition, 'offset' | 'metadata'>
 
+/** The facts that decide where a partition is opened. */
+export interface PartitionFacts {
+  readonly found: Found
+  readonly checkpoint: Checkpoint | undefined
+  /** The present IDs of the partition's topic and of the checkpoint topic. */
+  readonly inputId: string
+  readonly ownId: string
+  /** The log start offset, which is looked up only if a tool has moved the offset forward. */
+  readonly startOffset: number
+}
+
 export class Checkpoints {
   readonly topic: string
   readonly #cluster: Cluster
-  readonly #app: Definition
+  readonly #app: Outline
   readonly #isKept: boolean
   /** The checkpoints before the offset `#readTo`, by `topic/partition`. */
   readonly #all = new Map<string, Checkpoint>()
@@ -41,10 +55,10 @@ export class Checkpoints {
   /** The offset of the last checkpoint that this instance has committed for each open partition. */
   readonly #written = new Map<string, number>()
 
-  constructor(cluster: Cluster, app: Definition) {
+  constructor(cluster: Cluster, app: Outline) {
     this.#cluster = cluster
     this.#app = app
-    this.#isKept = hasState(app)
+    this.#isKept = app.stores.length > 0
     this.topic = app.name + CHECKPOINTS_SUFFIX
   }
 
@@ -79,18 +93,12 @@ export class Checkpoints {
     return reading
   }
 
-  /**
-   * Throws UserError if offsets are missing. This precedes the join, because a coordinator can give
-   * a new member offsets of its own choice.
-   */
-  checkPresent(positions: readonly Position[], topics: readonly string[]): void {
-    const present = new Set(positions.map(keyOf))
-    for (const topic of topics) {
-      for (const partition of this.#cluster.known(topic)?.partitions.keys() ?? []) {
-        const place = { topic, partition, offset: undefined }
-        if (!present.has(keyOf(place))) this.#resolve(place)
-      }
-    }
+  async factsOf(found: Found): Promise<PartitionFacts> {
+    const checkpoint = this.#all.get(keyOf(found))
+    const isMoved = !isOwn(this.#app, found) && found.offset! > (checkpoint?.offset ?? Infinity)
+    const range = isMoved ? await lookUpRange(remoteRequests(this.#cluster), found) : undefined
+    const [inputId, ownId] = [this.#idOf(found.topic), this.#idOf(this.topic)]
+    return { found, checkpoint, inputId, ownId, startOffset: range?.earliest ?? 0 }
   }
 
   /** Returns the positions at which to open partitions. Throws UserError if they do not fit. */
@@ -106,7 +114,11 @@ export class Checkpoints {
       this.#inputIds.set(keyOf(one), this.#idOf(one.topic))
       this.#written.delete(keyOf(one))
     }
-    return found.map((one) => this.#resolve(one))
+    return (await Promise.all(found.map((one) => this.factsOf(one)))).map((facts) => {
+      const result = resumeAt(this.#app, facts)
+      if ('text' in result) throw new StateError(result.text)
+      return result
+    })
   }
 
   /** Returns the records to commit with some positions, or none if nothing has changed. */
@@ -144,72 +156,74 @@ export class Checkpoints {
     return this.#cluster.known(topic)?.id ?? ZERO_UUID
   }
 
-  /** Whether an instance has committed an offset, as opposed to a tool or the coordinator. */
-  #isOwn({ offset, metadata = '' }: Found): boolean {
-    return offset !== undefined && isOwnMetadata(this.#app.name, metadata)
-  }
-
   #isOwnAndCurrent(found: Found): boolean {
     const { offset = 0, inputId } = this.#all.get(keyOf(found)) ?? {}
     const isSameTopic = inputId === undefined || inputId === this.#idOf(found.topic)
-    return this.#isOwn(found) && found.offset! >= offset && isSameTopic
+    return isOwn(this.#app, found) && found.offset! >= offset && isSameTopic
   }
+}
 
-  #resolve(found: Found): Found {
-    const checkpoint = this.#all.get(keyOf(found))
-    if (checkpoint === undefined) return found
-    if (checkpoint.offset === 0 && found.offset === undefined)
-      return this.#resolve({ ...found, offset: 0 })
-    const { topic, partition, offset = -1 } = found
-    const isCopy = checkpoint.ownId !== this.#idOf(this.topic)
-    if (!isCopy && checkpoint.inputId !== this.#idOf(topic))
-      return this.#inNewTopic(found, checkpoint)
-    if (this.#isOwn(found)) {
-      // A mirror can renumber the records, and a backup can fall within an at-least-once commit.
-      const isExact = !isCopy && transactionalIdIn(checkpoint.metadata) !== ''
-      if (offset >= checkpoint.offset || !isExact) return found
-    } else if (
-      offset === checkpoint.offset ||
-      (offset > checkpoint.offset && this.#maySkip(found, checkpoint))
-    ) {
-      return { ...found, metadata: checkpoint.metadata }
-    } else if (found.metadata === TRUNCATED) {
-      return { ...found, metadata: withoutProcessed(checkpoint) }
-    }
-    const { name } = this.#app
-    const effect = offset > checkpoint.offset ? 'lose records' : 'count records twice'
-    const has = offset === -1 ? 'has no offset there' : `is at offset ${offset}`
-    throw new StateError(
-      `the state of ${name} includes ${topic}-${partition} up to offset ${checkpoint.offset}, ` +
-        `but its group ${has}, so it would ${effect}. To continue where it stopped, ` +
-        `run \`${commandOf('npx odradek streams resume', [name])}\``,
-    )
-  }
+/** Whether an instance has committed an offset, as opposed to a tool or the coordinator. */
+export function isOwn({ name }: Outline, { offset, metadata = '' }: Found): boolean {
+  return offset !== undefined && isOwnMetadata(name, metadata)
+}
 
-  /**
-   * The state needs every record of a repartition topic, unless retention has deleted it. Without
-   * transactions, an instance that writes no checkpoints commits no metadata there, like a tool.
-   */
-  #maySkip({ topic, metadata }: Found, checkpoint: Checkpoint): boolean {
-    if (metadata === CHOSEN || transactionalIdIn(checkpoint.metadata) === '') return true
-    return !isRepartitionTopic(this.#app.name, topic)
+/** Returns where to open a partition, or the reason why its offset does not fit the state. */
+export function resumeAt(app: Outline, facts: PartitionFacts): Found | Reason {
+  const { found, checkpoint, startOffset } = facts
+  if (checkpoint === undefined) return found
+  if (checkpoint.offset === 0 && found.offset === undefined)
+    return resumeAt(app, { ...facts, found: { ...found, offset: 0 } })
+  const { topic, partition, offset = -1 } = found
+  const { metadata } = checkpoint
+  const isCopy = checkpoint.ownId !== facts.ownId
+  if (!isCopy && checkpoint.inputId !== facts.inputId) return inNewTopic(app, found, checkpoint)
+  const use = app.inputs.get(topic)
+  const isExact = transactionalIdIn(metadata) !== ''
+  if (isOwn(app, found)) {
+    // A mirror can renumber the records, and a backup can fall within an at-least-once commit.
+    if (offset >= checkpoint.offset || isCopy || !isExact) return found
+  } else if (offset < checkpoint.offset) {
+    if (found.metadata === TRUNCATED) return { ...found, metadata: withoutProcessed(checkpoint) }
+  } else if (use === 'table' || use === 'shared table') {
+    // A table skips only the records that no longer exist, and only if that is all the tool did.
+    if (offset <= startOffset) return { ...found, metadata }
+    if (startOffset <= checkpoint.offset) return { ...found, offset: checkpoint.offset, metadata }
+    const reset = { topic, partition, fromOffset: checkpoint.offset, toOffset: startOffset }
+    return { text: outOfRange(app, reset, false).message }
+  } else if (
+    use === 'stream' ||
+    offset === checkpoint.offset ||
+    found.metadata === CHOSEN ||
+    !isExact
+  ) {
+    // The state needs every record of a repartition topic, unless retention has deleted it. Without
+    // transactions, an instance that writes no checkpoints commits no metadata there, like a tool.
+    return { ...found, metadata }
   }
+  const effect = offset > checkpoint.offset ? 'lose records' : 'count records twice'
+  const has = offset === -1 ? 'has no offset there' : `is at offset ${offset}`
+  const text =
+    `the state of ${app.name} includes ${topic}-${partition} up to offset ${checkpoint.offset}, ` +
+    `but its group ${has}, so it would ${effect}. To continue where it stopped, ` +
+    `run \`${commandOf('npx odradek streams resume', [app.name])}\``
+  return { text, needsInput: true }
+}
 
-  /** Handles a topic that was recreated or restored without the application's own topics. */
-  #inNewTopic(found: Found, checkpoint: Checkpoint): Found {
-    const { topic, partition, offset = -1 } = found
-    const sources = sourcesOf(this.#app, topic)
-    // `StoredTopology` checks the internal topics.
-    if (checkpoint.offset === 0 || sources.some(({ source }) => source!.isOwn)) return found
-    if (sources.every(({ store }) => store !== undefined)) {
-      // A table that reads its topic from the beginning drops the rows that the topic lacks.
-      const isCurrent = this.#isOwn(found) && offset >= checkpoint.offset
-      return isCurrent ? found : { topic, partition, offset: undefined }
-    }
-    const isChosen = found.metadata === CHOSEN || found.metadata === TRUNCATED
-    if (isChosen) return { ...found, metadata: withoutProcessed(checkpoint) }
-    throw recreatedInput(this.#app, topic)
+/** Handles a topic that was recreated or restored without the application's own topics. */
+function inNewTopic(app: Outline, found: Found, checkpoint: Checkpoint): Found | Reason {
+  const { topic, partition, offset = -1 } = found
+  // The internal topics have a check of their own.
+  if (checkpoint.offset === 0 || app.inputs.get(topic) === 'repartition') return found
+  if (app.inputs.get(topic) === 'table') {
+    // A table that reads its topic from the beginning drops the rows that the topic lacks.
+    const isCurrent = isOwn(app, found) && offset >= checkpoint.offset
+    return isCurrent ? found : { topic, partition, offset: undefined }
   }
+  const isChosen = found.metadata === CHOSEN || found.metadata === TRUNCATED
+  return isChosen
+    ? { ...found, metadata: withoutProcessed(checkpoint) }
+    : recreatedInput(app.name, topic)
 }
 
 /** Returns the metadata of a checkpoint for a log whose offsets now belong to other records. */
@@ -218,16 +232,16 @@ function withoutProcessed({ metadata }: Checkpoint): string {
   return metadataOf('', progress)
 }
 
-export function recreatedInput({ name }: Definition, topic: string): Error {
+export function recreatedInput(name: string, topic: string): Reason {
   const remove = commandOf('npx odradek group delete', [name], ['--topic', topic])
   const reset = commandOf(
     'npx odradek group reset',
     [name],
     ['--topic', topic, '--to', 'beginning'],
   )
-  return new StateError(
+  const text =
     `topic ${topic} was recreated or restored, and the state of ${name} may already include its ` +
-      `records. To keep the state, run \`${remove}\` and \`${reset}\`, or give --to the position ` +
-      `of the first record that is new`,
-  )
+    `records. To keep the state, run \`${remove}\` and \`${reset}\`, or give --to the position ` +
+    `of the first record that is new`
+  return { text, needsInput: true }
 }

@@ -1,55 +1,43 @@
-/** Keeps the description of an application in the cluster, and checks each release against it. */
+/** Keeps the description of an application in the cluster, and stores a version that may start. */
 
-import { bytesOf } from '../../../base/byte-text.ts'
-import { TOPIC_AUTHORIZATION_FAILED } from '../../../base/wire/errors.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
-import { topicExists } from '../../client/admin/setup.ts'
 import { conflict } from '../../client/admin/stream-apps.ts'
-import { CHECKPOINTS, isRepartitionTopic } from '../../client/admin/stream-topics.ts'
+import { CHECKPOINTS } from '../../client/admin/stream-topics.ts'
 import type { Cluster } from '../../client/cluster.ts'
-import { hasCode } from '../../client/errors.ts'
+import type { Log } from '../../client/observe/log.ts'
 import { Producer } from '../../client/producer.ts'
-import { lostTopic } from '../error-messages.ts'
+import { spentBy, stopFor, unaccepted } from '../doubts.ts'
 import { isDeclared } from '../graph/dataflow.ts'
-import {
-  type Definition,
-  hasState,
-  inputsOf,
-  isPinned,
-  sourcesOf,
-  startAtOf,
-} from '../graph/definition.ts'
+import { type Definition, hasState, inputsOf, isPinned, startAtOf } from '../graph/definition.ts'
 import { internalTopicsOf } from '../graph/topics.ts'
 import type { Output, Position, TopicPartition } from '../partition.ts'
-import { committedPositions, type GroupPosition } from '../predecessors.ts'
-import { stateFetcher, TopicChangelog } from '../state/changelog.ts'
-import { StateError } from '../state-error.ts'
 import type { SchemaWaiter } from '../stores/schema-codecs.ts'
-import { RecordQueue } from '../tasks/record-queue.ts'
-import { isWatermark } from '../time/reports.ts'
-import { stampOf } from '../time/stamp-headers.ts'
 import { prepareInternalTopic } from '../topics/internal-topic.ts'
 import { PLACEMENT_NOTE } from '../topics/placed-state.ts'
 import { partitionsOfMade } from '../topics/topic-setup.ts'
+import { changedFunctions } from './changed-functions.ts'
 import type { Checkpoints } from './checkpoints.ts'
-import { awaitHandover, changedOperators, type HandoverOptions } from './handover.ts'
-import { checkFunctions } from './release-check.ts'
+import { entriesOf, factsOf } from './facts.ts'
+import { isStream, type Outline, outlineOf } from './outline.ts'
 import {
   addedFollowersOf,
-  checkLeftovers,
-  compareTopology,
+  HANDOVER_KEY,
+  idKeyOf,
   missedChanges,
   newNamesOf,
   type OperatorState,
   stateTopicsOf,
+  TOPOLOGY_KEY,
   type Topology,
   topologyTopicOf,
-  withInherited,
 } from './topology.ts'
+import { changedOperators, type Facts, handoverNoteOf, verdictOf } from './verdict.ts'
 
-const KEY = 'topology'
-/** Tells the other processes of a release that the members of the group are their own. */
-const HANDOVER_NOTE = 'handover'
+const POLL_MS = 500
+/** Allows for the coordinator to notice that the session of a crashed process has expired. */
+const EXPIRY_MS = 5000
+const REBALANCE_MS = 60_000
+const CONSENT_KEY = 'consent'
 /** The checkpoint topic is described like a store, by which commands find it. */
 const CHECKPOINT_STORE = { form: 'checkpoints', keys: '' }
 /** `odradek streams reset` needs to know the inputs that the application writes itself. */
@@ -57,13 +45,13 @@ const writesKeyOf = (topic: string): string => `writes ${topic}`
 /** It also needs to know the topics whose records in the state cannot be read again. */
 const lostKeyOf = (topic: string): string => `lost ${topic}`
 const firstCountKeyOf = (topic: string): string => `partitions ${topic}`
-const idKeyOf = (topic: string): string => `id ${topic}`
 const startIdOf = (topic: string): string => `${topic} start`
 
 export class StoredTopology {
   topology: Topology = {}
   readonly #cluster: Cluster
   readonly #app: Definition
+  readonly #outline: Outline
   readonly #topic: string
   /** The records of the topic as they were last read or written, by key. */
   #stored = new Map<string, string>()
@@ -78,130 +66,80 @@ export class StoredTopology {
   constructor(cluster: Cluster, app: Definition) {
     this.#cluster = cluster
     this.#app = app
+    this.#outline = outlineOf(app)
     this.#topic = topologyTopicOf(app.name)
   }
 
-  /** The description of the last release that has started, as of the last `refresh`. */
-  get #description(): Topology {
-    return JSON.parse(this.#stored.get(KEY) ?? '{}') as Topology
-  }
-
   /**
-   * Compares the program with the stored description and state, and writes nothing unless it fits.
+   * Waits for the last version to stop if it must, and writes nothing unless this one may start.
    * Call this before the internal topics are created. Throws UserError, KafkaError or ClientError.
    */
-  async check(
+  async admit(
     waiter: SchemaWaiter,
     checkpoints: Checkpoints,
-    options: HandoverOptions,
+    { sessionTimeoutMs, log }: { readonly sessionTimeoutMs: number; readonly log: Log },
   ): Promise<void> {
     const [cluster, app] = [this.#cluster, this.#app]
-    for (const topic of inputsOf(app)) if (!this.#isOwn(topic)) await cluster.refresh(topic)
-    await this.refresh()
-    const stored = this.#description
-    const positions = await this.#checkedPositions(stored, checkpoints)
-    await this.#checkInternalTopics(stored, positions)
-    const topics = stateTopicsOf(app)
-    const existing = await Promise.all(topics.map((topic) => this.#exists(topic)))
-    // Without offsets there is no state yet, whichever topics an administrator has created.
-    const hasRun = positions.some(({ offset }) => offset > 0)
-    const exists = (topic: string) => !hasRun || existing[topics.indexOf(topic)] === true
-    const next = compareTopology(app, {
-      stored: hasRun ? stored : {},
-      exists,
-      positions,
-    })
-    const deps = { cluster, waiter, exists: (topic: string) => this.#exists(topic) }
-    await checkFunctions(deps, app, positions)
-    const note = JSON.stringify(
-      Object.entries(next).flatMap(([name, one]) => (one.isRemoved ? [] : [name, one.keys])),
-    )
-    const changed = async () => {
-      await this.refresh()
-      const isOwn = this.noteOf(HANDOVER_NOTE) === note
-      return isOwn ? [] : changedOperators(this.#description, next, positions)
+    for (const [topic, use] of this.#outline.inputs)
+      if (use !== 'repartition') await cluster.refresh(topic)
+    let functions: Facts['changedFunctions']
+    for (let deadlineMs: number | undefined; ; await cluster.pause(POLL_MS)) {
+      const facts = await factsOf(cluster, app.name, { app, checkpoints })
+      app.consent!.spent = JSON.parse(facts.notes!.get(CONSENT_KEY) ?? '[]')
+      // The functions can only be tried on state that has the form which the program expects.
+      if (verdictOf(facts, app).reasons.every(({ doubt, isHandover }) => doubt ?? isHandover)) {
+        const deps = { cluster, waiter, exists: (topic: string) => facts.topicIds.has(topic) }
+        functions ??= await changedFunctions(deps, app, facts.positions)
+      }
+      const { topology, reasons } = verdictOf({ ...facts, changedFunctions: functions ?? [] }, app)
+      const open = unaccepted(app, reasons)
+      const nowMs = cluster.clock.monotonicMs()
+      // The members get the time to finish a rebalance, which hides what they read.
+      const isOver = nowMs >= (deadlineMs ?? Infinity) + (facts.members?.topics ? 0 : REBALANCE_MS)
+      if (open.length !== 1 || !open[0]!.isHandover || isOver) {
+        stopFor(app, reasons)
+        return this.#adopt(facts, topology, checkpoints.hasProgress)
+      }
+      const text = `this version of ${app.name} waits for the processes of the last one to stop`
+      if (deadlineMs === undefined) log(text, { event: 'streams.waiting_for_assignment' })
+      deadlineMs ??= nowMs + sessionTimeoutMs + EXPIRY_MS
     }
-    await awaitHandover(cluster, app, { ...options, positions, changed })
-    const last = await committedPositions(cluster, app)
-    await checkLeftovers(app, stored, next, {
-      withRecords: (isChosen) => this.#withRecords(last, isChosen),
-      hasEntries: (changelog) => this.#hasEntries(changelog),
-    })
+  }
+
+  /** Writes what other processes must know before the topics of this version are created. */
+  async #adopt(facts: Facts, next: Topology, hasProgress: boolean): Promise<void> {
+    const app = this.#app
+    const { stored, positions, hasRun } = facts
+    this.#stored = new Map(facts.notes)
     // A release that writes no checkpoints does not keep these notes true either.
     for (const key of stored[CHECKPOINTS]?.isRemoved ? this.#stored.keys() : [])
       if (key.startsWith(PLACEMENT_NOTE)) this.#notes.set(key, '')
-    if (hasRun || checkpoints.hasProgress) this.#noteLostInput(stored, next)
+    if (hasRun || hasProgress) this.#noteLostInput(stored, next)
     this.#noteFirstCounts(positions)
-    const starts = await this.#startsOf(stored, positions)
     this.topology = {
       ...next,
-      ...starts,
+      ...this.#startsOf(stored, positions),
       ...(hasState(app) && { [CHECKPOINTS]: CHECKPOINT_STORE }),
     }
     this.#followers = addedFollowersOf(app, next)
     if (changedOperators(stored, next, positions).length > 0)
-      await this.#write([[HANDOVER_NOTE, note]])
+      await this.#write([[HANDOVER_KEY, handoverNoteOf(next)]])
     // Once its topics exist, nothing else tells that an operator is new.
     const added = Object.entries(next).filter(([name, { addedCount }]) => {
       return addedCount !== undefined && addedCount !== stored[name]?.addedCount
     })
-    const unknown = Object.entries(next).filter(([name]) => newNamesOf(app, exists).includes(name))
     if (added.length === 0) return
+    const exists = (topic: string) => !hasRun || facts.topicIds.has(topic)
+    const unknown = Object.entries(next).filter(([name]) => newNamesOf(app, exists).includes(name))
     const topology = { ...stored, ...Object.fromEntries([...unknown, ...added]) }
     // A topic that has yet to be created must not be taken for one that was deleted.
-    const missing = topics.filter((topic) => !exists(topic) && this.#stored.has(idKeyOf(topic)))
-    const ids = missing.map((topic) => [idKeyOf(topic), ''] as const)
-    await this.#write([...ids, [KEY, JSON.stringify(topology)]])
+    const keys = stateTopicsOf(app).flatMap((topic) => (exists(topic) ? [] : idKeyOf(topic)))
+    const ids = keys.filter((key) => this.#stored.has(key)).map((key) => [key, ''] as const)
+    await this.#write([...ids, [TOPOLOGY_KEY, JSON.stringify(topology)]])
   }
 
-  /** Returns the positions of the group. Throws UserError if state has outlived them. */
-  async #checkedPositions(stored: Topology, checkpoints: Checkpoints): Promise<Position[]> {
-    const [cluster, app] = [this.#cluster, this.#app]
-    // A release that writes no checkpoints marks them as removed, and leaves them out of date.
-    const hasCheckpoints = hasState(app) && stored[CHECKPOINTS]?.isRemoved !== true
-    if (hasCheckpoints && (await this.#exists(checkpoints.topic))) await checkpoints.read()
-    const positions = await committedPositions(cluster, app)
-    const inputs = inputsOf(app).filter((topic) => !this.#isOwn(topic))
-    checkpoints.checkPresent(positions, inputs)
-    const isChecked = hasCheckpoints && CHECKPOINTS in stored
-    const isTrusted = (all: readonly GroupPosition[]) =>
-      isChecked ? all.some(({ topic }) => !this.#isOwn(topic)) : this.#areUnmoved(all, stored)
-    if (isTrusted(positions) || !checkpoints.isEmpty) return positions
-    for (const { store } of app.parts.flatMap(({ stores }) => stores)) {
-      if (store!.isCopy || !(await this.#hasEntries(store!.changelog))) continue
-      // Another instance may have started meanwhile.
-      const later = await committedPositions(cluster, app)
-      if (isTrusted(later)) return later
-      throw new StateError(
-        `${app.name} has state in ${store!.changelog}, but its offsets are missing or were ` +
-          'moved, so it may count records twice. If you know where it stopped, set the offsets ' +
-          `with \`npx odradek group reset\``,
-      )
-    }
-    return positions
-  }
-
-  /** Without checkpoints, nothing tells in which direction a tool has moved an offset. */
-  #areUnmoved(all: readonly GroupPosition[], stored: Topology): boolean {
-    const positions = all.filter(({ topic }) => !this.#isOwn(topic))
-    const current = Object.values(stored).filter(({ isRemoved }) => !isRemoved)
-    const needed = current.flatMap(({ keys, sources }) => sources ?? keys.split(', '))
-    const isMissing = (topic: string) => !positions.some((one) => one.topic === topic)
-    if (needed.some((topic) => this.#isStream(topic) && isMissing(topic))) return false
-    const read = positions.filter(({ topic }) => inputsOf(this.#app).includes(topic))
-    // The coordinator sets an added partition to 0. Repartition topics keep the original count.
-    const own = all.filter(({ topic }) => this.#isOwn(topic))
-    const isAdded = ({ partition, offset }: Position) =>
-      offset === 0 && own.length > 0 && own.every((one) => one.partition < partition)
-    // Without transactions, an instance commits no metadata for a partition that has no records.
-    return positions.some(({ hasTransactionalId }) => hasTransactionalId)
-      ? read.every((one) => one.hasMetadata || isAdded(one))
-      : positions.some(({ hasMetadata }) => hasMetadata)
-  }
-
-  /** Whether the program reads a topic of another program, and not only as a table. */
   #isStream(topic: string): boolean {
-    return sourcesOf(this.#app, topic).some(({ source, store }) => !source!.isOwn && !store)
+    return isStream(this.#outline.inputs.get(topic))
   }
 
   /** Notes the topics that have fed the state, but were replaced or no longer feed it. */
@@ -230,34 +168,14 @@ export class StoredTopology {
     return partition >= Number(this.noteOf(firstCountKeyOf(topic)) ?? Infinity)
   }
 
-  /** Throws UserError if a topic that the last release used has been deleted or replaced. */
-  async #checkInternalTopics(stored: Topology, positions: readonly Position[]): Promise<void> {
-    const app = this.#app
-    if (!positions.some(({ offset }) => offset > 0)) return
-    const current = Object.entries(stored).filter(([, { isRemoved }]) => !isRemoved)
-    const read = current.flatMap(([, { keys }]) => keys.split(', '))
-    const changelogs = internalTopicsOf(app, ({ name, isCopy }) => {
-      if (isCopy) return positions.some(({ loggedAs }) => loggedAs === name)
-      return current.some(([one]) => one === name)
-    }).filter((topic) => !this.#isOwn(topic) || read.includes(topic))
-    const isSame = (topic: string) => this.noteOf(idKeyOf(topic)) === this.#cluster.known(topic)?.id
-    for (const topic of changelogs) {
-      if (!this.noteOf(idKeyOf(topic))) continue
-      if (!(await this.#exists(topic))) throw lostTopic(app, topic)
-      await Promise.all([topic, this.#topic].map((one) => this.#cluster.refresh(one)))
-      // In a restored or mirrored cluster, all topics have new IDs.
-      if (isSame(this.#topic) && !isSame(topic)) throw lostTopic(app, topic)
-    }
-  }
-
   /** Notes the partitions that begin at their end, as those that are added later must not. */
-  async #startsOf(stored: Topology, positions: readonly Position[]): Promise<Topology> {
+  #startsOf(stored: Topology, positions: readonly Position[]): Topology {
     const starts: Record<string, OperatorState> = {}
     for (const topic of inputsOf(this.#app)) {
       if (startAtOf(this.#app, topic) !== 'latest') continue
       const hasStarted = positions.some((position) => position.topic === topic)
       const known = hasStarted ? stored[startIdOf(topic)]?.partitionCount : undefined
-      const partitionCount = known ?? (await this.#cluster.topic(topic)).partitions.length
+      const partitionCount = known ?? this.#cluster.known(topic)!.partitions.length
       starts[startIdOf(topic)] = { form: 'a start at the end', keys: topic, partitionCount }
     }
     return starts
@@ -282,7 +200,9 @@ export class StoredTopology {
    */
   checkFollowed(name: string, { topic, partition, timeMs, followers = [] }: Position): void {
     if (timeMs === undefined || followers.includes(name)) return
-    throw missedChanges(name, `while a process without it was reading ${topic}-${partition}`)
+    stopFor(this.#app, [
+      missedChanges(name, `while a process without it was reading ${topic}-${partition}`),
+    ])
   }
 
   /** Throws UserError if a release with other state has started while this process was cut off. */
@@ -290,7 +210,10 @@ export class StoredTopology {
     if (!this.#isConfirmed || assigned.length === 0) return
     await this.refresh()
     const inputs = inputsOf(this.#app).map((topic) => ({ topic }))
-    const [own, last] = [this.topology, this.#description]
+    const [own, last] = [
+      this.topology,
+      JSON.parse(this.#stored.get(TOPOLOGY_KEY) ?? '{}') as Topology,
+    ]
     const changed = [...changedOperators(own, last, inputs), ...changedOperators(last, own, inputs)]
     if (changed.length === 0) return
     throw conflict(
@@ -302,22 +225,24 @@ export class StoredTopology {
   /**
    * Stores the description. Call this once the program has started, so that a failure leaves none.
    */
-  async confirm(isInherited: (changelog: string) => boolean): Promise<void> {
+  async confirm(): Promise<void> {
     if (Object.keys(this.topology).length === 0) return
     const app = this.#app
-    this.#notes.set(KEY, JSON.stringify(withInherited(app.name, this.topology, isInherited)))
+    const spent = JSON.stringify(spentBy(app))
+    if (spent !== (this.noteOf(CONSENT_KEY) ?? '[]')) this.#notes.set(CONSENT_KEY, spent)
+    this.#notes.set(TOPOLOGY_KEY, JSON.stringify(this.topology))
     await this.#prepareTopic()
     for (const topic of [...inputsOf(app), ...internalTopicsOf(app), this.#topic]) {
       const id = this.#cluster.known(topic)?.id ?? ZERO_UUID
       if (id !== ZERO_UUID) this.#notes.set(idKeyOf(topic), id)
     }
     const nodes = app.parts.flatMap((part) => part.nodes)
-    for (const topic of inputsOf(app)) {
-      if (this.#isOwn(topic)) continue
+    for (const [topic, use] of this.#outline.inputs) {
+      if (use === 'repartition') continue
       if (nodes.some((node) => isDeclared(node, topic))) this.#notes.set(writesKeyOf(topic), '')
       else if (!this.#stored.has(writesKeyOf(topic))) this.#unwritten.add(topic)
     }
-    if (this.noteOf(HANDOVER_NOTE)) this.#notes.set(HANDOVER_NOTE, '')
+    if (this.noteOf(HANDOVER_KEY)) this.#notes.set(HANDOVER_KEY, '')
     this.#isConfirmed = true
     await this.#writeNotes()
   }
@@ -343,7 +268,7 @@ export class StoredTopology {
   }
 
   async refresh(): Promise<void> {
-    if (await this.#exists(this.#topic)) this.#stored = await this.read()
+    this.#stored = await this.read()
   }
 
   async #writeNotes(): Promise<void> {
@@ -354,53 +279,7 @@ export class StoredTopology {
 
   /** Returns the committed records of the topic, by key. */
   read(): Promise<Map<string, string>> {
-    return this.#read(this.#topic, 0)
-  }
-
-  async #hasEntries(topic: string): Promise<boolean> {
-    if (!(await this.#exists(topic))) return false
-    for (const partition of (await this.#cluster.refresh(topic)).partitions.keys()) {
-      if ((await this.#read(topic, partition)).size > 0) return true
-    }
-    return false
-  }
-
-  async #read(topic: string, partition: number): Promise<Map<string, string>> {
-    const source = { name: KEY, changelog: topic }
-    const changelog = await TopicChangelog.open(this.#cluster, source, partition, async () => {})
-    const found = new Map<string, string>()
-    for await (const { changes } of changelog.read(
-      await changelog.start(),
-      await changelog.end(),
-    )) {
-      for (const [key, kept] of changes) {
-        if (kept === null) found.delete(key)
-        else found.set(key, String(bytesOf(kept.value)))
-      }
-    }
-    return found
-  }
-
-  /** Whether every record of the repartition topics has been processed and committed. */
-  async isDrained(): Promise<boolean> {
-    const before = await committedPositions(this.#cluster, this.#app)
-    return (await this.#withRecords(before, () => true)) === undefined
-  }
-
-  #isOwn(topic: string): boolean {
-    const source = this.#app.parts
-      .flatMap(({ sources }) => sources)
-      .find((node) => node.source!.topic.name === topic)?.source
-    return source?.isOwn ?? isRepartitionTopic(this.#app.name, topic)
-  }
-
-  async #exists(topic: string): Promise<boolean> {
-    try {
-      return await topicExists(this.#cluster, topic)
-    } catch (error) {
-      if (hasCode(error, [TOPIC_AUTHORIZATION_FAILED])) return false
-      throw error
-    }
+    return entriesOf(this.#cluster, this.#topic)
   }
 
   async #prepareTopic(): Promise<void> {
@@ -420,28 +299,5 @@ export class StoredTopology {
     })
     await new Producer(this.#cluster).send(this.#topic, records)
     for (const [key, text] of changed) this.#stored.set(key, text)
-  }
-
-  /** Returns one of the chosen repartition topics that has an unprocessed record. */
-  async #withRecords(positions: readonly Position[], isChosen: (topic: string) => boolean) {
-    for (const position of positions) {
-      const { topic } = position
-      if (!this.#isOwn(topic) || !isChosen(topic) || !(await this.#exists(topic))) continue
-      if (await this.#hasRecord(position)) return topic
-    }
-    return undefined
-  }
-
-  async #hasRecord(position: Position): Promise<boolean> {
-    const { topic, partition } = position
-    const consumer = stateFetcher(this.#cluster)
-    const endOffset = await consumer.offset(topic, partition, 'latest')
-    const queue = new RecordQueue(position, stampOf)
-    await consumer.assign([position])
-    while (consumer.positions()[0]!.offset < endOffset) {
-      for (const batches of await consumer.pollBatches()) queue.add(batches, -1, -1)
-      for (; queue.reader !== undefined; queue.shift()) if (!isWatermark(queue.reader)) return true
-    }
-    return false
   }
 }

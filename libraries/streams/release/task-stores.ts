@@ -1,15 +1,12 @@
 /** Restores the state stores of a task. */
 
 import { bytesOf } from '../../../base/byte-text.ts'
-import { conflict } from '../../client/admin/stream-apps.ts'
 import type { Log } from '../../client/observe/log.ts'
 import { isPlainJson } from '../../client/topics/codec.ts'
-import { operatorOf, rejectDoubts } from '../doubts.ts'
-import { Dataflow, reachable } from '../graph/dataflow.ts'
+import { operatorOf, type Reason, stopFor } from '../doubts.ts'
 import type { Definition } from '../graph/definition.ts'
 import type { Backfill, LoadedStore, Node } from '../graph/graph.ts'
 import type { Position } from '../partition.ts'
-import { shownKey } from '../record-error.ts'
 import {
   type CommittedStore,
   type StoredValue,
@@ -29,7 +26,6 @@ import { builtKeyOf, followerIn, type Topology, topologyTopicOf } from './topolo
 
 /** The samples are noted in the metadata of an offset, which is limited to 4 KiB. */
 const SAMPLES_MAX = 12
-const KEYS_SHOWN_MAX = 20
 
 export interface StoreAccess {
   /** Restores a store up to the changelog offset `end`, or to the end of the changelog. */
@@ -66,7 +62,8 @@ export async function loadStores(
     for (const { table, probe } of probes) {
       if (table !== store) continue
       const sample = await RowSample.load(table, probe, own.committed.entries(), access.waiter)
-      compareSample(app, sample, position)
+      if (compareSample(sample, position) === 'other results')
+        stopFor(app, [changedFunction(sample)])
       samples.push(sample)
     }
     const keyCheck = await checkKeyCodec(app, store!, own.committed, position)
@@ -106,7 +103,7 @@ async function checkKeyCodec(
   const name = operatorOf(store)
   const advice = store.isCopy ? ', or give the table a new name' : ''
   const text = `${name} has state for keys whose codec now ${difference}; revert that${advice}`
-  rejectDoubts(app, [{ name, text, needsInput: !store.isCopy }])
+  stopFor(app, [{ text, doubt: [name, 'key defaults'], needsInput: !store.isCopy }])
   return check
 }
 
@@ -158,7 +155,7 @@ export function rejectDuplicate(
       'which no lookup or update finds; give the table a new name, so that it is read again'
     : `${name} has separate state or timers for key ${key} and an equal key in partition ` +
       `${partition}, and possibly for others`
-  rejectDoubts(app, [{ name, text, needsInput: !store.isCopy }])
+  stopFor(app, [{ text, doubt: [name, 'equal keys'], needsInput: !store.isCopy }])
 }
 
 /** A task's stores are loaded with its first topic, and a table's store with its source topic. */
@@ -182,19 +179,19 @@ export function probesOf(app: Definition, topic: string) {
   return all.sort((a, b) => rankOf(a.probe) - rankOf(b.probe)).slice(0, SAMPLES_MAX)
 }
 
-/** Compares a sample with that of the last commit. Throws UserError for a changed function. */
-export function compareSample(app: Definition, sample: RowSample, position: Position): Verdict {
-  const { name, isKey, operator = name } = sample.probe
-  const { samples = {}, partition } = position
-  const verdict = Object.hasOwn(samples, name) ? sample.compare(samples[name]!) : 'other rows'
-  if (verdict !== 'other results') return verdict
+/** Compares a sample with that of the last commit. */
+export function compareSample(sample: RowSample, { samples = {} }: Position): Verdict {
+  const { name } = sample.probe
+  return Object.hasOwn(samples, name) ? sample.compare(samples[name]!) : 'other rows'
+}
+
+export function changedFunction({ probe, table }: RowSample): Reason {
+  const { name, isKey, operator = name } = probe
   const text =
-    `the function of ${operator} now has other results for the rows of ${sample.table.name} in ` +
-    `partition ${partition}, but its state has the earlier ones; give it a new name, and also ` +
-    'its groupBy or its aggregations, so that they are built from the current rows'
-  if (isKey) throw conflict(text)
-  rejectDoubts(app, [{ name: operator, text }])
-  return verdict
+    `the function of ${operator} now has other results for the rows of ${table.name}, but its ` +
+    'state has the earlier ones; give it a new name, and also its groupBy or its aggregations, ' +
+    'so that they are built from the current rows'
+  return isKey ? { text } : { text, doubt: [operator, 'function'] }
 }
 
 /** Finds the operators that were added to a table, and have not yet received its rows. */
@@ -240,9 +237,7 @@ async function loadTable(access: StoreAccess, app: Definition, store: Store, pos
   if (await hasCurrentChangelog(access, store, position)) {
     if (!(await access.mayLackTombstones?.(source, position)))
       return { committed: await access.open(backup, partition) }
-    const loaded = await loadWithStaleRows(access, allKeysSourceOf(source), backup, partition)
-    rejectUntimedDeletions(app, store, position, loaded)
-    return loaded
+    return loadWithStaleRows(access, allKeysSourceOf(source), backup, partition)
   }
   const rows = new Map<string, StoredValue | null>()
   const onGap = () => rejectLostRows(access, app, store, position)
@@ -271,32 +266,6 @@ export async function hasCurrentChangelog(
   if (loggedAs !== undefined) return loggedAs === store.name
   const backup = { name: store.name, changelog: access.backupOf(store)! }
   return !access.isCompacted(topic) && !(await access.isEmpty(backup, partition))
-}
-
-/**
- * The time of a deletion is lost with its tombstone. Throws UserError if lookups, windows or timers
- * would depend on it. Other operators follow the current rows, so they only retract the row.
- */
-function rejectUntimedDeletions(
-  app: Definition,
-  store: Store,
-  { topic, partition }: Position,
-  { staleRows = [] }: LoadedStore,
-): void {
-  if (staleRows.length === 0) return
-  const flow = new Dataflow(app.parts)
-  const timed = flow.nodes.filter(({ lookedUp, timing }) => (lookedUp ?? timing) !== undefined)
-  const upstream = reachable(timed, (node) => flow.dependencies(node))
-  if (![...upstream].some((node) => node.store === store)) return
-  const shown = staleRows.slice(0, KEYS_SHOWN_MAX)
-  const keys = shown.map(([key]) => shownKey(store.key.decode(bytesOf(key))))
-  const more = staleRows.length - keys.length
-  const text =
-    `table ${store.name} has missed the tombstones of the keys ${keys.join(', ')}` +
-    `${more > 0 ? ` and ${more} more` : ''} in ${topic}-${partition}, and its results depend on ` +
-    'when those rows were deleted. Write the tombstones to that partition again to keep the rows ' +
-    'for the records that are waiting, or accept the table to delete the rows before those records'
-  rejectDoubts(app, [{ name: store.name, text }])
 }
 
 /** Describes a store that has every key for which a topic has a record, even a tombstone. */
@@ -339,6 +308,6 @@ function rejectLostRows(access: StoreAccess, app: Definition, store: Store, posi
       `table ${store.name} has neither local state nor a changelog for ${topic}-${partition}, ` +
       `and compaction may have removed rows that ${name} has yet to retract; give it and ` +
       'its aggregations new names, so that they are built from the current rows'
-    rejectDoubts(app, [{ name, text }])
+    stopFor(app, [{ text, doubt: [name, 'compacted rows'] }])
   }
 }

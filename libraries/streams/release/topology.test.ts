@@ -376,7 +376,36 @@ describe('libraries/streams/topology', () => {
     const d = driver(version())
     await d.send(a, 'k', 1)
     for (const from of [b, undefined, a, b]) await d.upgrade(version(from))
-    await assert.rejects(d.upgrade(version()), /n has missed records.*accept: \['n'\]/)
+    await assert.rejects(d.upgrade(version(), { accept: ['n'] }), /n has missed records.*new name/)
+  })
+
+  it('does not let the consent to one doubt cover a later one', async () => {
+    const version = (...topics: Numbers[]) =>
+      app('shop', (t) => {
+        const all = topics.map((one) => t.stream(one)).reduce((one, other) => one.merge(other))
+        return { n: all.count('n') }
+      })
+    const d = driver(app('shop', (t) => void t.stream(a)))
+    await d.send(a, 'k', 1)
+    for (const _ of [1, 2]) await d.upgrade(version(a), { accept: ['n'] })
+    await assert.rejects(d.upgrade(version(a, b), { accept: ['n'] }), /\['n', 'n: keys of a, b'\]/)
+    const merged = await d.upgrade(version(a, b), { accept: ['n', 'n: keys of a, b'] })
+    await merged.send(b, 'k', 1)
+    assert.equal(await merged.stores.n.get('k'), 1)
+  })
+
+  it('gives all the reasons and steps in one error', async () => {
+    const version = (size: number, name: string) =>
+      app('shop', (t) => {
+        t.stream(a)
+          .window(tumbling(size, { grace: 0 }))
+          .count('windows')
+        t.stream(a).count(name)
+      })
+    const d = driver(version(10, 'n'))
+    await d.send(a, 'k', 1)
+    const all = /store windows was written as.*m is new.*accept: \['m'\].*Stop all.*Recreate/
+    await assert.rejects(d.upgrade(version(20, 'm')), all)
   })
 
   it('rebuilds an aggregation that returns to its groupBy only under new names', async () => {

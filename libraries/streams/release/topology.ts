@@ -3,12 +3,9 @@
  * be compared with the one before it.
  */
 
-import type { UserError } from '../../../base/errors.ts'
-import { commandOf } from '../../../base/shell-command.ts'
-import { conflict } from '../../client/admin/stream-apps.ts'
 import { isRepartitionTopic } from '../../client/admin/stream-topics.ts'
 import { isExact } from '../../client/topics/own-key.ts'
-import { type Doubt, operatorOf, rejectDoubts } from '../doubts.ts'
+import { operatorOf, type Reason } from '../doubts.ts'
 import { ROW_CHANGES } from '../flow/tables/table.ts'
 import { Dataflow, reachable } from '../graph/dataflow.ts'
 import { changelogOf, type Definition, inputsOf } from '../graph/definition.ts'
@@ -44,6 +41,10 @@ export interface OperatorState {
 /** The operators that have state or follow a table, by name. */
 export type Topology = Readonly<Record<string, OperatorState>>
 
+/** The keys of the facts that are stored beside the description. */
+export const [TOPOLOGY_KEY, HANDOVER_KEY] = ['topology', 'handover']
+export const idKeyOf = (topic: string): string => `id ${topic}`
+
 export function topologyTopicOf(app: string): string {
   return changelogOf(app, '__topology')
 }
@@ -78,12 +79,12 @@ export interface Comparison {
   readonly positions: readonly Position[]
 }
 
-/** Returns the description to store. Throws UserError if the state does not fit the program. */
-export function compareTopology(app: Definition, comparison: Comparison): Topology {
+/** Returns the description to store, and the reasons why the state may not fit the program. */
+export function compareTopology(app: Definition, comparison: Comparison) {
   const { stored, exists } = comparison
   const flow = new Dataflow(app.parts)
   const next: Record<string, OperatorState> = {}
-  const doubts: Doubt[] = []
+  const reasons: Reason[] = []
   for (const [name, one] of Object.entries(stored)) {
     const isUnread = one.sources?.every((topic) => !inputsOf(app).includes(topic)) === true
     next[name] = { ...one, isRemoved: true, isUpToDate: isUnread && !hasMissed(one) }
@@ -106,11 +107,11 @@ export function compareTopology(app: Definition, comparison: Comparison): Topolo
     const before = stored[id]
     const { addedCount = 0, isRemoved } = before ?? {}
     const isNew = node.store?.isCopy !== true && !exists(topic)
-    if (!isNew && before !== undefined) doubts.push(...compared(app.name, name, node, before, own))
-    if (node.follows !== undefined) checkFollowers(flow, node, exists, stored)
+    if (!isNew && before !== undefined) reasons.push(...compared(app.name, name, node, before, own))
+    if (node.follows !== undefined) reasons.push(...oddFollowers(flow, node, exists, stored))
     // An administrator may have created the topic of a new operator.
     const isUnknown = before === undefined && Object.keys(stored).length > 0
-    if (isNew || isUnknown) doubts.push(...missedRecords(app.name, flow, node, comparison))
+    if (isNew || isUnknown) reasons.push(...missedRecords(app.name, flow, node, comparison))
     const isAdded = node.follows !== undefined && isNew && (before === undefined || isRemoved)
     const count = addedCount + Number(isAdded === true)
     const { holdsWork } = node
@@ -122,47 +123,11 @@ export function compareTopology(app: Definition, comparison: Comparison): Topolo
       ...(history.length > 0 && { history }),
     }
   }
-  rejectDoubts(app, doubts)
-  return next
-}
-
-/** What the earlier releases have left, in a cluster or in the test driver. */
-export interface Leftovers {
-  /** Returns one of the chosen repartition topics that has an unprocessed record. */
-  withRecords(isChosen: (topic: string) => boolean): Promise<string | undefined>
-  hasEntries(changelog: string): Promise<boolean>
-}
-
-/** Throws UserError if a release would drop records or entries that its results depend on. */
-export async function checkLeftovers(
-  app: Definition,
-  stored: Topology,
-  next: Topology,
-  left: Leftovers,
-): Promise<void> {
-  const topic = await left.withRecords((one) => !inputsOf(app).includes(one))
-  if (topic !== undefined) {
-    throw conflict(
-      `${app.name} no longer reads ${topic}, which has records that were never processed. ` +
-        'Run the previous program in one process with start({ drain: true }) until it finishes, ' +
-        `or discard the records with: ${commandOf('npx odradek topic delete', [topic])}`,
-    )
-  }
-  for (const [name, { holdsWork, isRemoved }] of Object.entries(stored)) {
-    if (holdsWork === undefined || isRemoved || !next[name]?.isRemoved) continue
-    if (holdsWork.follower !== undefined && next[inputIdOf(holdsWork.follower)]?.isRemoved) continue
-    const changelog = changelogOf(app.name, name)
-    if (!(await left.hasEntries(changelog))) continue
-    throw conflict(
-      `${app.name} no longer has the store ${name}, whose entries its results depend on. ` +
-        `${holdsWork.remedy}. To discard the entries, run: ` +
-        `${commandOf('npx odradek topic delete', [changelog])}`,
-    )
-  }
+  return { topology: next as Topology, reasons }
 }
 
 /** Identifies an operator that follows a table and has no store of its own. */
-const inputIdOf = (name: string): string => `${name} input`
+export const inputIdOf = (name: string): string => `${name} input`
 
 /** Returns the state of an operator that follows a table. */
 export function followerIn(
@@ -178,18 +143,18 @@ export function addedFollowersOf({ parts }: Definition, topology: Topology): str
   return nodes.flatMap((node) => (followerIn(topology, node)?.addedCount ? node.follows!.name : []))
 }
 
-export function missedChanges(name: string, when: string): UserError {
-  return conflict(
+export function missedChanges(name: string, when: string): Reason {
+  const text =
     `${name} has missed the changes of its table ${when}; ` +
-      'give it and its aggregations new names, so that they are built from the current rows',
-  )
+    'give it and its aggregations new names, so that they are built from the current rows'
+  return { text }
 }
 
 const hasMissed = ({ isRemoved, isUpToDate }: OperatorState): boolean =>
   isRemoved === true && isUpToDate !== true
 
 /** Returns the operators that feed a node. An input topic has none, whoever writes it. */
-const feedingOf = (flow: Dataflow, node: Node): Node[] =>
+export const feedingOf = (flow: Dataflow, node: Node): Node[] =>
   node.source?.isOwn === false ? [] : flow.feeding(node)
 
 function sourcesIn(nodes: Iterable<Node>): string[] {
@@ -209,66 +174,55 @@ function historyOf(flow: Dataflow, nodes: Iterable<Node>): string[] {
   return [...upstream].flatMap(({ store }) => (store?.isCopy ? store.changelog : []))
 }
 
-/** Changes a stored form, so that a library which would repartition by Java's hash rejects it. */
+/** A stored form can have this mark, which kept an earlier library from taking the state over. */
 const INHERITED = ' with an inherited partitioner, which needs a newer version of odradek,'
 
-/** Marks the stores whose repartition topics have inherited a partitioner other than Java's. */
-export function withInherited(
-  app: string,
-  topology: Topology,
-  isInherited: (changelog: string) => boolean,
-): Topology {
-  const entries = Object.entries(topology).map(([name, state]) => {
-    const isMarked = isInherited(changelogOf(app, name))
-    return [name, isMarked ? { ...state, form: state.form + INHERITED } : state] as const
-  })
-  return Object.fromEntries(entries)
-}
-
-/** Compares an operator with its stored description. Throws UserError if it cannot fit. */
+/** Compares an operator with its stored description. */
 function compared(
   app: string,
   name: string,
   node: Node,
   before: OperatorState,
   own: OperatorState,
-): Doubt[] {
+): Reason[] {
   const form = before.form.replace(INHERITED, '')
   if (form !== own.form) {
     const id = /keys of schema (\d+)$/.exec(form)?.[1]
     const pin = id === undefined ? '' : `pass its key codec the version that has ID ${id}, or `
-    throw conflict(
-      `store ${name} was written as ${form} but is now declared as ${own.form}; ` +
-        `${pin}give the store a new name`,
-    )
+    const text = `store ${name} was written as ${form} but is now declared as ${own.form}`
+    return [{ text: `${text}; ${pin}give the store a new name` }]
   }
-  if (hasMissed(before) && node.follows !== undefined) {
-    throw missedChanges(name, `since a version of ${app} removed it`)
-  }
+  if (hasMissed(before) && node.follows !== undefined)
+    return [missedChanges(name, `since a version of ${app} removed it`)]
   if (node.store === undefined || node.pending !== undefined) return []
   const operator = operatorOf(node.store)
-  const doubt = (problem: string) => [
-    { name: operator, text: `${operator} ${problem}`, needsInput: true },
+  const doubt = (kind: string, problem: string): Reason[] => [
+    { text: `${operator} ${problem}`, doubt: [operator, kind], needsInput: true },
   ]
   if (own.hasExactKeys && before.hasExactKeys === false)
-    return doubt('has state whose keys another codec has encoded')
+    return doubt('key codec', 'has state whose keys another codec has encoded')
   if (node.store.isCopy) return []
   const known = before.keys.split(', ')
   const isRepartitioned = (topics: string[]) => topics.some((one) => isRepartitionTopic(app, one))
   if (own.hasAnyPlacement && isRepartitioned(known) && !isRepartitioned(own.keys.split(', '))) {
-    throw conflict(
+    const text =
       `a keyBy has placed the state of ${operator}, so the records of a topic with the ` +
-        "partitioner 'any' would miss it; keep the keyBy",
-    )
+      "partitioner 'any' would miss it; keep the keyBy"
+    return [{ text }]
   }
-  if (hasMissed(before))
-    return doubt('has missed records since a version of the program removed it')
+  if (hasMissed(before)) {
+    const text =
+      `${operator} has missed records since a version of the program removed it. Give it a new ` +
+      'name and list that in the option accept, so that it begins empty with the next record'
+    return [{ text, needsInput: true }]
+  }
   if (own.keys.split(', ').every((topic) => known.includes(topic))) return []
-  return doubt(`has state for the keys of ${before.keys}, but now receives those of ${own.keys}`)
+  const problem = `has state for the keys of ${before.keys}, but now receives those of ${own.keys}`
+  return doubt(`keys of ${own.keys}`, problem)
 }
 
 /** Finds out whether a new operator lacks records of a stream that the application has read. */
-function missedRecords(app: string, flow: Dataflow, added: Node, comparison: Comparison): Doubt[] {
+function missedRecords(app: string, flow: Dataflow, added: Node, comparison: Comparison): Reason[] {
   const { exists, positions } = comparison
   const { store, source, follows, holdsWork } = added
   if (store === undefined || (source ?? follows ?? holdsWork) !== undefined) return []
@@ -283,17 +237,17 @@ function missedRecords(app: string, flow: Dataflow, added: Node, comparison: Com
   const name = operatorOf(store)
   const read = `${topics.join(' and ')} that ${app} has already read`
   const text = `${name} is new, and would lack the records of ${read}`
-  return [{ name, text, needsInput: true }]
+  return [{ text, doubt: [name, 'new'], needsInput: true }]
 }
 
 /** An aggregation of changes is right only if it has received all of them. */
-function checkFollowers(
+function oddFollowers(
   flow: Dataflow,
   groups: Node,
   exists: Comparison['exists'],
   stored: Topology,
-): void {
-  if (groups.kind !== 'groupBy') return
+): Reason[] {
+  if (groups.kind !== 'groupBy') return []
   const downstream = reachable([groups], (node) => {
     if (node.kind === 'aggregate') return []
     const readers = flow.writtenBy(node).flatMap((topic) => flow.sourcesOf(topic))
@@ -309,15 +263,14 @@ function checkFollowers(
   const { name } = groups.follows!
   const returned = sums.find((one) => one.name! in stored && hasMissed(stored[one.name!]!))
   if (odd === undefined && hasRun && returned !== undefined) {
-    throw missedChanges(name, `for ${returned.name}, since that aggregation was removed`)
+    return [missedChanges(name, `for ${returned.name}, since that aggregation was removed`)]
   }
-  if (odd === undefined) return
-  throw conflict(
-    hasRun
-      ? `${odd.name} is new, but ${name} has already grouped the rows of its table; ` +
-          'give it a groupBy with a new name'
-      : `${name} is new, so it would add all rows to ${odd.name} again; give that a new name too`,
-  )
+  if (odd === undefined) return []
+  const text = hasRun
+    ? `${odd.name} is new, but ${name} has already grouped the rows of its table; ` +
+      'give it a groupBy with a new name'
+    : `${name} is new, so it would add all rows to ${odd.name} again; give that a new name too`
+  return [{ text }]
 }
 
 /** Describes what the entries of a store depend on. The text is stored, and must not change. */

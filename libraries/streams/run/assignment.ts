@@ -24,6 +24,7 @@ import type { StoreSource } from '../state/committed-store.ts'
 import { StateDirectories } from '../state/state-directories.ts'
 import { StoreCopies } from '../state/store-copies.ts'
 import { StoreOpener } from '../state/store-opener.ts'
+import { StateError } from '../state-error.ts'
 import { querySourceOf } from '../stores/foreign-records.ts'
 import type { Remote } from '../tasks/queries.ts'
 import { TopicIds } from '../topics/topic-watch.ts'
@@ -97,9 +98,7 @@ export class Assignment implements Holder, CommitListener {
       // Another instance can have discovered a new partition first.
       if (!places.every((place) => topics.knows(place)) && (await topics.check()))
         this.#run.tasks.tick()
-      const positions = await checkpoints.positions(() => this.membership.member.committed(places))
-      for (const { metadata } of positions) this.#run.tasks.learn(progressIn(metadata))
-      return positions
+      return checkpoints.positions(() => this.membership.member.committed(places))
     })
     for (const place of places) {
       const before = this.#openings.get(keyOf(place))
@@ -281,7 +280,7 @@ export class Assignment implements Holder, CommitListener {
       const isInternal = internalTopicsOf(app).includes(topic)
       if (isInternal || sourcesOf(app, topic).some(({ store }) => store === undefined)) {
         this.lose()
-        throw isInternal ? lostTopic(app, topic) : recreatedInput(app, topic)
+        throw new StateError((isInternal ? lostTopic : recreatedInput)(app.name, topic).text)
       }
       for (const one of this.#run.tasks.partitions)
         if (one.topic === topic) this.#recreated.add(keyOf(one))

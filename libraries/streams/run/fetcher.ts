@@ -112,7 +112,8 @@ export class Fetcher {
     const { partitions } = this.#run.tasks
     const maxBytes = Math.min(QUEUED_BYTES_MAX / partitions.length, PARTITION_QUEUED_BYTES_MAX)
     const open = partitions.filter((one) => {
-      return (one.queuedBytes < maxBytes || one.isUndecided) && !this.leaving.has(keyOf(one))
+      const needsMore = one.isUndecided || one.rowsAhead?.needsMore
+      return (one.queuedBytes < maxBytes || needsMore) && !this.leaving.has(keyOf(one))
     })
     const isRead = (one: Input) => this.#reading.get(keyOf(one)) === one
     if (open.length !== this.#reading.size || !open.every(isRead)) {

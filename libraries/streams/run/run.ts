@@ -15,6 +15,8 @@ import { isUnknownTopic, missingInput, withExplanation } from '../error-messages
 import type { Definition } from '../graph/definition.ts'
 import { committedPositions } from '../predecessors.ts'
 import { Checkpoints } from '../release/checkpoints.ts'
+import { isDrained } from '../release/facts.ts'
+import { outlineOf } from '../release/outline.ts'
 import { StoredTopology } from '../release/stored-topology.ts'
 import type { AppHealth } from '../running.ts'
 import { StateError } from '../state-error.ts'
@@ -60,11 +62,12 @@ export class Run implements RunContext {
   #closing: Promise<void> | undefined
   #settle: { resolve: () => void; reject: (error: unknown) => void } | undefined
 
-  constructor(cluster: Cluster, app: Definition, options: RunOptions) {
+  constructor(cluster: Cluster, program: Definition, options: RunOptions) {
+    const app = { ...program, consent: { spent: [], used: new Set<string>() } }
     this.cluster = cluster
     this.app = app
     this.options = options
-    this.checkpoints = new Checkpoints(cluster, app)
+    this.checkpoints = new Checkpoints(cluster, outlineOf(app))
     this.topology = new StoredTopology(cluster, app)
     const waiter = () => this.tasks.waiter
     this.topics = new TopicWatch({ cluster, app, notes: this.topology, waiter })
@@ -132,7 +135,7 @@ export class Run implements RunContext {
 
   /** Checks and creates the topics. It may be repeated after an error. */
   async prepare(): Promise<void> {
-    await this.#advised(this.topology.check(this.tasks.waiter, this.checkpoints, this.options))
+    await this.#advised(this.topology.admit(this.tasks.waiter, this.checkpoints, this.options))
     await this.#advised(this.topics.prepare())
     this.#enter({ name: 'starting' })
   }
@@ -147,8 +150,7 @@ export class Run implements RunContext {
     await commits.committer.open()
     await membership.start()
     await this.#advised(this.#assignment.whenOpen())
-    const isInherited = (topic: string) => this.topics.facts.hasInheritedPartitioner(topic)
-    if (!this.isClosed) await this.withRetries(() => this.topology.confirm(isInherited))
+    if (!this.isClosed) await this.withRetries(() => this.topology.confirm())
     this.#enter({ name: 'running' })
     if (this.isClosed) return
     // Processing begins last, so that a `watch()` right after the start misses no change.
@@ -182,7 +184,7 @@ export class Run implements RunContext {
     await this.cluster.pause(TIMES_EVERY_MS)
     const { untilMs, partitions } = this.tasks
     const isAtEnd = partitions.every((one) => one.isCaughtUp || (one.moment?.ms ?? -1) > untilMs)
-    if (this.isClosed || !isAtEnd || !(await this.topology.isDrained())) return
+    if (this.isClosed || !isAtEnd || !(await isDrained(this.cluster, this.app))) return
     if (this.tasks.progressCount === progressCount && !this.tasks.calls.isBusy) void this.close()
   }
 

@@ -23,6 +23,8 @@ export interface Store {
   readonly reachMs: number
   /** How long windows are retained. Undefined means forever. */
   readonly retentionMs: number | undefined
+  /** False if a query for expired windows fails, because the program has not chosen that time. */
+  readonly hasRetention?: boolean
   /** Describes the entries for comparing releases, if `kind` does not. */
   readonly form?: string
   /** Anything else that the meaning of the entries depends on, for comparing releases. */

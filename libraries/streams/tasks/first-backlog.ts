@@ -29,7 +29,9 @@ function undeclaredBefore(table: Node): Node[] {
 
 /** Whether a table needs `LoadedStore.lastKeys` when it is opened at a position. */
 export function needsLastKeys({ parts }: Definition, table: Node, position: Position): boolean {
-  if ((position.timeMs ?? -1) !== -1 && position.isFirstBacklog !== true) return false
+  // An empty partition has no time either, but its first commit has noted where it ended.
+  const hasStarted = (position.timeMs ?? -1) !== -1 || position.gap?.[0] === 0
+  if (hasStarted && position.isFirstBacklog !== true) return false
   const lookups = parts.flatMap(({ nodes }) => nodes).filter(({ kind }) => /lookup$/i.test(kind))
   return lookups.flatMap(tablesOf).flatMap(undeclaredBefore).includes(table)
 }

@@ -44,7 +44,9 @@ import type { WallClock } from '../time/wall-clock.ts'
 import { InputRecord } from './input-record.ts'
 import type { InputPlan } from './plan.ts'
 import { RecordQueue } from './record-queue.ts'
+import { RowsAhead } from './rows-ahead.ts'
 import { SortBuffer } from './sort-buffer.ts'
+import { TableGap } from './table-gap.ts'
 
 /** A fetch that is older than this no longer shows that a partition has no records. */
 const FRESH_MS = 2000
@@ -72,8 +74,10 @@ export interface InputDeps {
   readonly isClockStopped?: () => boolean
   /** Called for a record that is further ahead of the wall clock than any `grace` explains. */
   readonly onFuture: (place: TopicPartition, offset: number, aheadMs: number) => void
-  /** Called when a handler of the application turns out to write to one of its input topics. */
-  readonly onLoops: (loops: readonly string[]) => void
+  /** See `StartOptions.accept`. */
+  readonly accepted: readonly string[]
+  /** False in the test driver, where a miss does not wait for the clock to advance. */
+  readonly looksAhead?: boolean
 }
 
 export class Input implements TopicPartition {
@@ -88,6 +92,12 @@ export class Input implements TopicPartition {
   readonly fetches = new FetchProgress()
   /** Set if the application writes the topic, whose records are then sorted by their stamps. */
   readonly buffer: SortBuffer | undefined
+  /** Set for a table on which lookups depend. */
+  readonly gap: TableGap | undefined
+  /** Set for such a table if only other programs write it. */
+  rowsAhead: RowsAhead | undefined
+  /** Set while the current record keeps its turn, but waits for `rowsAhead` of a table. */
+  isHeld: (() => boolean) | undefined
   /** When the current or last record arrived, or the input was opened. */
   arrivedMs: WallMs
   /** The position to commit, as of the last `take`. */
@@ -111,6 +121,8 @@ export class Input implements TopicPartition {
   readonly #clock: PartitionClock
   /** The time of the current record, or -1 if it is going to fail or is a table's tombstone. */
   #validMs: EventMs = -1
+  /** The moment by which the current record's time is in the future or not. */
+  #presentMs: WallMs = NEVER
   /** The records after the current one that have been examined for a jump. */
   readonly #witnesses: Witness[] = []
   #state: State = 'empty'
@@ -134,9 +146,14 @@ export class Input implements TopicPartition {
     const loop = { app: deps.app, topic: this.topic }
     this.#queue = new RecordQueue(
       position,
-      this.isOwn ? stampOf : (one, arrivedMs) => loopStampOf(one, loop, arrivedMs)?.moment,
+      this.isOwn ? stampOf : (one, arrivedMs) => loopStampOf(one, loop, arrivedMs),
     )
     this.buffer = plan.isSorted ? new SortBuffer(position, this.#queue, deps.spill) : undefined
+    if (plan.lookups.length > 0) {
+      this.gap = new TableGap(plan, position, deps.accepted)
+      if (!plan.isSorted && deps.looksAhead !== false)
+        this.rowsAhead = new RowsAhead(plan, this.#queue)
+    }
     this.committed = position
     const { timeMs = -1, reachedMs = -1 } = position
     this.arrivedMs = deps.wallClock.nowMs()
@@ -227,8 +244,8 @@ export class Input implements TopicPartition {
     return idleMs ?? quietMs
   }
 
-  #pacedMsAt(atMs: WallMs): ProgressMs {
-    return this.#clock.pacedMsAt(atMs, Math.max(FUTURE_WAIT_MS_MIN, this.#quietMsMax))
+  #pacedMsAt(atMs: WallMs, isIdle = false): ProgressMs {
+    return this.#clock.pacedMsAt(atMs, Math.max(FUTURE_WAIT_MS_MIN, this.#quietMsMax), isIdle)
   }
 
   /** Called periodically, to account for a partition that has no records. */
@@ -246,7 +263,7 @@ export class Input implements TopicPartition {
     // An open transaction hides the newest records, which prolongs the wait by its age.
     const hiddenMs = Math.ceil(Math.max(0, fetchedMs - this.fetches.stableMs))
     const { idleMs } = this.plan
-    feed.ownMs = Math.max(feed.ownMs, this.#pacedMsAt(fetchedMs - hiddenMs))
+    feed.ownMs = Math.max(feed.ownMs, this.#pacedMsAt(fetchedMs - hiddenMs, true))
     if (idleMs === undefined) feed.onQuiet(atMs, this.#quietMsMax + hiddenMs, highest)
     else if (this.#silentMs >= idleMs) feed.onActive(atMs - hiddenMs - idleMs)
   }
@@ -266,7 +283,7 @@ export class Input implements TopicPartition {
     let last: Witness | undefined
     for (const [at, one] of tail.entries()) {
       const clockMs = Number(last?.timeMs ?? this.moment!.ms)
-      if (one.timeMs < clockMs || this.#wasFuture(one.timeMs, one.arrivedMs)) continue
+      if (one.timeMs < clockMs || this.#wasFuture(one.timeMs, one.presentMs)) continue
       const timeMs = this.#judge(clockMs, one, true, (index) => tail[at + 1 + index])
       if (timeMs === undefined) this.#aheadOffset = -1
       if (timeMs === one.timeMs) last = one
@@ -311,6 +328,7 @@ export class Input implements TopicPartition {
   /** Queues fetched batches and returns their number of records. Throws CorruptionError. */
   add(batches: FetchedBatches): number {
     const nowMs = this.#deps.wallClock.nowMs()
+    this.gap?.add(batches, Math.floor(this.#deps.clock.nowMs()))
     const count = this.#queue.add(batches, nowMs, Math.min(this.fetches.atEndMs, nowMs))
     // The end offset is still that of the previous fetch.
     if (this.moment === undefined) this.#next(false)
@@ -324,6 +342,7 @@ export class Input implements TopicPartition {
   onFetched(offset: number, endOffset: number, sentAtMs: number, highWatermark = endOffset): void {
     const sentMs = this.#deps.wallClock.at(sentAtMs)
     this.fetches.onFetched(offset, endOffset, highWatermark, sentMs)
+    this.gap?.onFetched(endOffset)
     this.readTo = Math.max(this.readTo, offset)
     this.#placeReports()
   }
@@ -394,6 +413,7 @@ export class Input implements TopicPartition {
     this.buffer?.clear()
     this.#queue.rewind(offset)
     this.#witnesses.length = 0
+    this.rowsAhead &&= new RowsAhead(this.plan, this.#queue)
     this.fetches.rewind()
     this.#aheadOffset = -1
     this.#next()
@@ -411,10 +431,10 @@ export class Input implements TopicPartition {
       // A record that fails has raised the place like any other, unless it is an outlier.
       const isIgnored = isDelayed || (hasFailed && validMs > ms)
       const timeMs = this.plan.hasOutliers && !isIgnored ? validMs : -1
-      const isFuture = timeMs > ms && this.#wasFuture(timeMs, this.arrivedMs)
+      const isFuture = timeMs > ms && this.#wasFuture(timeMs, this.#presentMs)
       const aheadMs = isFuture ? this.aheadMs(timeMs, this.plan.jumpMs) : 0
       if (aheadMs > 0) this.#deps.onFuture(this, this.record.offset, aheadMs)
-      this.#clock.pass(timeMs, ms, this.arrivedMs, isFuture)
+      this.#clock.pass(timeMs, ms, this.arrivedMs, isFuture ? this.#presentMs : undefined)
       this.#feed!.onActive(ms)
     }
     ;(this.buffer ?? this.#queue).shift()
@@ -433,6 +453,7 @@ export class Input implements TopicPartition {
     const reader = buffer === undefined ? this.#queue.reader : buffer.next()
     this.waitMs = this.minWaitMs = 0
     this.#validMs = -1
+    this.isHeld = undefined
     record.read(reader)
     this.moment = reader && buffer?.moment
     this.#state = reader === undefined ? 'empty' : 'ready'
@@ -443,10 +464,10 @@ export class Input implements TopicPartition {
       return
     }
     this.#validMs = this.#validMsOf(record)
-    if (this.plan.mayLoop) this.#checkLoop(reader)
+    this.#presentMs = this.#presentMsOf(record, this.arrivedMs)
     this.#feed ??= new Feed(-1)
     const clockMs = Math.max(0, this.#clock.reachedMs)
-    const isFuture = this.#validMs > clockMs && this.#wasFuture(this.#validMs, this.arrivedMs)
+    const isFuture = this.#validMs > clockMs && this.#wasFuture(this.#validMs, this.#presentMs)
     let timeMs: number | undefined = this.#validMs
     if (isFuture) timeMs = this.#placeOfFuture(isEndKnown)
     else if (this.plan.hasOutliers && timeMs > clockMs + this.plan.jumpMs)
@@ -467,13 +488,13 @@ export class Input implements TopicPartition {
    * however far the partition was behind.
    */
   #placeOfFuture(isEndKnown: boolean): ProgressMs | undefined {
-    const pacedMs = this.#pacedMsAt(this.arrivedMs)
+    const pacedMs = this.#pacedMsAt(this.#presentMs)
     if (pacedMs === -1 && !this.plan.isLookingUp) return -1
     const { count, isFinal } = this.#clock.futureRun(this.#witnessAt)
     if (!isFinal && !(isEndKnown && this.fetches.isAtEnd(this.readTo))) return undefined
     if (count === 0) return -1
     const isLong = this.plan.isLookingUp && count >= CONFIRMATIONS
-    return isLong ? this.#clock.punctualMsAt(this.arrivedMs) : pacedMs
+    return isLong ? this.#clock.punctualMsAt(this.#presentMs) : pacedMs
   }
 
   /**
@@ -483,7 +504,7 @@ export class Input implements TopicPartition {
   #awaitExistingRows(): void {
     if (this.plan.isJudged || this.plan.isTimed || this.plan.isStrict) return
     if (this.#clock.futureRun(this.#witnessAt).count === 0) return
-    this.minWaitMs = this.#clock.punctualMsAt(this.arrivedMs)
+    this.minWaitMs = this.#clock.punctualMsAt(this.#presentMs)
     this.awaitRow(this.minWaitMs)
   }
 
@@ -503,9 +524,22 @@ export class Input implements TopicPartition {
     return this.#hasWallClock && this.aheadMs(timeMs, JUMP_MS) > 0
   }
 
+  /**
+   * Returns when a record arrived, or when it was written if its `time` was in the future then, so
+   * that a replay judges it like the live run. A timestamp proves nothing unless it has kept up
+   * with the partition's clock, or if the live run would have rejected the record for `maxAhead`.
+   */
+  #presentMsOf({ timestampMs, writtenMs }: InputRecord, arrivedMs: WallMs): WallMs {
+    const aheadMs = timestampMs - writtenMs
+    if (aheadMs <= JUMP_MS || aheadMs > this.plan.maxAheadMs) return arrivedMs
+    const clockMs = this.#clock.reachedMs
+    if (clockMs <= 0 || writtenMs < clockMs - JUMP_MS) return arrivedMs
+    return arrivedMs - Math.max(0, this.#clock.punctualMsAt(arrivedMs) - writtenMs)
+  }
+
   /** A future time stays an outlier even if the wall clock passes it while its record waits. */
-  #wasFuture(timeMs: number, arrivedMs: WallMs): boolean {
-    return this.plan.hasOutliers && this.#clock.wasFuture(timeMs, arrivedMs) && this.#hasWallClock
+  #wasFuture(timeMs: number, presentMs: WallMs): boolean {
+    return this.plan.hasOutliers && this.#clock.wasFuture(timeMs, presentMs) && this.#hasWallClock
   }
 
   /** Returns the time to which a past time moves the clock, or undefined until it has witnesses. */
@@ -535,14 +569,16 @@ export class Input implements TopicPartition {
 
   get #current(): Witness {
     const { offset, sizeBytes } = this.record
-    return { offset, timeMs: this.#validMs, arrivedMs: this.arrivedMs, sizeBytes }
+    const { arrivedMs } = this
+    return { offset, timeMs: this.#validMs, arrivedMs, presentMs: this.#presentMs, sizeBytes }
   }
 
   /** Returns a fetched record after the current one. Callers must not skip an index. */
   readonly #witnessAt = (index: number): Witness | undefined => {
     const witnesses = this.#witnesses
     while ((witnesses[0]?.offset ?? Infinity) <= this.record.offset) witnesses.shift()
-    const next = index < witnesses.length ? undefined : this.#queue.peek()
+    const next =
+      index < witnesses.length ? undefined : this.#queue.peek('witnesses', this.#queue.offset + 1)
     if (next !== undefined) witnesses.push(this.#witnessOf(next.reader, next.arrivedMs))
     return witnesses[index]
   }
@@ -551,7 +587,8 @@ export class Input implements TopicPartition {
     this.#later.read(reader)
     const { offset, sizeBytes } = reader
     const timeMs = this.#witnessedMs(this.#later, this.#validMsOf(this.#later))
-    return { offset, timeMs, arrivedMs, sizeBytes }
+    const presentMs = this.#presentMsOf(this.#later, arrivedMs)
+    return { offset, timeMs, arrivedMs, presentMs, sizeBytes }
   }
 
   /**
@@ -572,10 +609,5 @@ export class Input implements TopicPartition {
     const { fetches } = this
     if (offset >= fetches.known.toOffset) fetches.know(this.readTo, this.#deps.wallClock.nowMs())
     return Math.min(fetches.known.atMs, this.arrivedMs)
-  }
-
-  #checkLoop(reader: BatchReader): void {
-    const found = loopStampOf(reader, { app: this.#deps.app, topic: this.topic }, 0)
-    if (found !== undefined) this.#deps.onLoops(found.loops.split(','))
   }
 }

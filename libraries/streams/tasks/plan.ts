@@ -5,6 +5,7 @@
 import { UserError } from '../../../base/errors.ts'
 import type { Codec } from '../../client/topics/codec.ts'
 import { isExact } from '../../client/topics/own-key.ts'
+import { isGlobal } from '../flow/joins/lookup.ts'
 import { MAX_AHEAD_MS } from '../flow/source-options.ts'
 import {
   Dataflow,
@@ -50,9 +51,12 @@ export interface InputPlan {
    * Whether only later lanes depend on such a table, so that its rows tell nothing about progress.
    */
   readonly isReadAhead: boolean
-  /** Whether the application writes the topic, and whether a handler may turn out to do so. */
+  /** Whether the application writes the topic. */
   readonly isSorted: boolean
-  readonly mayLoop: boolean
+  /** For a table, the lookups that see its rows, or results of them. */
+  readonly lookups: readonly Node[]
+  /** Whether one of those is in another task. */
+  readonly hasRemoteLookup: boolean
   /** Whether its records reach windows or timers, so that time has to wait for it. */
   readonly isTimed: boolean
   /** Whether the quiet partitions of some operator with windows or timers follow its time. */
@@ -94,8 +98,6 @@ export interface Plan {
   readonly timeOf: (node: Node) => TimeMapping
   /** The dead-letter topic of each node, which is inherited from upstream. */
   readonly deadLetters: ReadonlyMap<Node, string | undefined>
-  /** The `loops` of the options that the plan was made with. */
-  readonly loops: readonly string[]
   readonly hasCalls: boolean
   /**
    * Whether every call must finish before a commit. Otherwise the results of the records before the
@@ -112,18 +114,13 @@ export interface KeyedTopic {
   readonly hasOtherWindows: boolean
 }
 
-export interface PlanOptions {
-  /** The handlers that are known to send to input topics. See `Dataflow`. */
-  readonly loops: readonly string[]
-}
-
 const SAME_TIME: TimeMapping = (progressMs) => Number(progressMs)
 
-export function plansOf(parts: readonly Part[], options: PlanOptions): Plan[] {
-  const flow = new Dataflow(parts, options.loops)
+export function plansOf(parts: readonly Part[]): Plan[] {
+  const flow = new Dataflow(parts)
   const stageOf = stagesOf(flow)
   const timeOf = timeMappingsOf(flow)
-  const clocks = clocksOf(flow, new Dataflow(parts), timeOf)
+  const clocks = clocksOf(flow, timeOf)
   const peers = new Map(parts.map((part) => [part, peersOf(flow, part, clocks)]))
   checkOrdered(flow)
   const inputOf = inputPlanner(flow, stageOf, timeOf, [...peers.values()].flat())
@@ -145,7 +142,6 @@ export function plansOf(parts: readonly Part[], options: PlanOptions): Plan[] {
       stageOf,
       timeOf,
       deadLetters,
-      loops: options.loops,
       hasCalls,
       mustDrain: hasCalls && (needsOrder || (part.stores.length > 0 && !isOnlyHandlers)),
     }
@@ -186,14 +182,9 @@ function timeMappingsOf(flow: Dataflow): (node: Node) => TimeMapping {
   return timeOf
 }
 
-/** The phases come from the `declared` graph, so that all instances agree on them. */
-function clocksOf(
-  flow: Dataflow,
-  declared: Dataflow,
-  timeOf: (node: Node) => TimeMapping,
-): ClockPlan[] {
+function clocksOf(flow: Dataflow, timeOf: (node: Node) => TimeMapping): ClockPlan[] {
   const timedBefore: (node: Node) => number = memoized((node) => {
-    const counts = declared.dependencies(node).map((one) => timedBefore(one) + Number(!!one.timing))
+    const counts = flow.dependencies(node).map((one) => timedBefore(one) + Number(!!one.timing))
     return Math.max(0, ...counts)
   })
   const timed = flow.nodes.filter(({ timing }) => timing !== undefined)
@@ -254,7 +245,10 @@ function inputPlanner(
     const isSorted = flow.writers.has(topic)
     const isFollowed = followed.includes(topic)
     const lenientAheadMs = isTimed || isFollowed ? MAX_AHEAD_MS : Infinity
-    const mayLoop = !isSorted && flow.nodes.some((node) => flow.canLoop(node, topic))
+    const lookups = flow.nodes.filter(({ lookedUp }) => {
+      if (first.store === undefined || lookedUp === undefined || isGlobal(lookedUp)) return false
+      return upstreamOf([lookedUp]).has(first)
+    })
     const hasOrder = !first.source!.isOwn && (!isUnordered(first) || isTimed)
     const isLookingUp = nodes.some((node) => beforeLookups.has(node)) && !isRow(topic)
     const isOnlyLookingUp = isLookingUp && !isTimed && !isFollowed
@@ -271,8 +265,9 @@ function inputPlanner(
       isUnordered: isUnordered(first),
       isReadAhead: isUnordered(first) && nodes.length === 1,
       isSorted,
-      mayLoop,
-      hasOutliers: hasOrder && (isFollowed || mayLoop || nodes.some(flow.needsOrder)),
+      lookups,
+      hasRemoteLookup: lookups.some((node) => flow.partOf(node) !== flow.partOf(first)),
+      hasOutliers: hasOrder && (isFollowed || nodes.some(flow.needsOrder)),
       isJudged: hasOrder && !isOnlyLookingUp && !isUnordered(first),
       isLookingUp,
       jumpMs: Math.max(JUMP_MS, graceMsOf(flow, nodes)),

@@ -12,7 +12,7 @@ import {
   type Table,
   type WindowedTable,
 } from '../flow/stream.ts'
-import { windowedKey } from '../flow/windows/windowed-state.ts'
+import { checkRetained, windowedKey } from '../flow/windows/windowed-state.ts'
 import { endMsOf, type Windowed } from '../flow/windows/windows.ts'
 import { partitionBy } from '../graph/partitioners.ts'
 import type { TopicFacts } from '../graph/topics.ts'
@@ -54,7 +54,8 @@ export interface WindowRows<K, A> extends Queryable<Windowed<K>, A, A> {
 export interface WindowRangeRows<K, A> extends WindowRows<K, A> {
   /**
    * Returns a key's windows that start at or after `fromMs` and before `toMs`, in time order.
-   * Throws if the key's partition is not on this instance.
+   * Throws if the key's partition is not on this instance, or if the period has expired although
+   * the windows have no `retention`.
    */
   range(key: K, fromMs: number, toMs: number): Promise<Row<Windowed<K>, A>[]>
 }
@@ -161,7 +162,7 @@ export class Queries {
     const { store } = view
     const get = async (key: unknown, startMs?: number) => {
       if (store.kind === 'session') return this.#windows(view, key, WINDOWS)
-      return this.#get(view, key, store.kind === 'table' ? '' : timeText(startMs!))
+      return this.#get(view, key, startMs!)
     }
     const range = async (key: unknown, fromMs: number, toMs: number) => {
       if ([fromMs, toMs].some((ms) => typeof ms !== 'number' || Number.isNaN(ms))) {
@@ -174,11 +175,15 @@ export class Queries {
     return store.kind === 'window' || store.kind === 'sliding' ? { ...common, range } : common
   }
 
-  async #get(view: View, key: unknown, prefix: string): Promise<unknown> {
+  async #get(view: View, key: unknown, startMs: number): Promise<unknown> {
     const { store } = view
-    const storeKey = prefix + textOf(store.key.encode(key))
-    const read = async (partition: number) =>
-      (this.#own(store, partition) ?? (await this.#copy(view, partition))).get(storeKey)
+    const storeKey =
+      (store.kind === 'table' ? '' : timeText(startMs)) + textOf(store.key.encode(key))
+    const read = async (partition: number) => {
+      const rows = this.#own(store, partition) ?? (await this.#copy(view, partition))
+      checkRetained(store, rows, startMs)
+      return rows.get(storeKey)
+    }
     for (const partitions of this.#homesOf(view, key, () => false)) {
       const kept = (await Promise.all(partitions.map(read))).find(Boolean)
       if (kept !== undefined) return this.#places.waiter.run(() => decoded(store, kept.value))
@@ -319,6 +324,7 @@ function elsewhere(text: string): UserError {
 
 /** Yields one key's windows. Only those with irregular bounds need a scan over all keys. */
 async function* windowsOf(store: Store, rows: CommittedStore, text: string, range: KeyRange) {
+  if (range.from) checkRetained(store, rows, timeAt(range.from, 0))
   for (let next = range.from ?? ''; ;) {
     let startMs: number | undefined
     for await (const entry of rows.entries({ ...range, from: next })) {

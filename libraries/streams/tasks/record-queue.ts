@@ -15,6 +15,9 @@ interface Fetched {
   readonly writtenAfterMs: WallMs
 }
 
+/** Each purpose reads ahead at its own pace. */
+type Purpose = 'witnesses' | 'rows'
+
 export class RecordQueue {
   /** The reader of the first record, or undefined if the queue is empty. */
   reader: BatchReader | undefined
@@ -30,7 +33,7 @@ export class RecordQueue {
   #processed: Processed | undefined
   #waiting: Fetched[] = []
   #fetched: Fetched | undefined
-  #peeked: { readonly fetched: Fetched; readonly reader: BatchReader } | undefined
+  readonly #peeked = new Map<Purpose, { readonly fetched: Fetched; readonly reader: BatchReader }>()
 
   constructor({ offset, processed }: Position, stampOf: StampReader) {
     this.#stampOf = stampOf
@@ -80,19 +83,22 @@ export class RecordQueue {
   }
 
   /**
-   * Returns a reader at the next record that follows the first one and has not been returned yet.
+   * Returns a reader at the next record from `fromOffset` that has not been returned yet.
    * Throws CorruptionError.
    */
-  peek(): { reader: BatchReader; arrivedMs: WallMs } | undefined {
+  peek(
+    purpose: Purpose,
+    fromOffset: number,
+  ): { reader: BatchReader; arrivedMs: WallMs } | undefined {
     for (;;) {
-      const { fetched, reader } = this.#peeked ?? {}
+      const { fetched, reader } = this.#peeked.get(purpose) ?? {}
       while (reader?.next() === true) {
-        if (reader.offset > this.offset) return { reader, arrivedMs: fetched!.arrivedMs }
+        if (reader.offset >= fromOffset) return { reader, arrivedMs: fetched!.arrivedMs }
       }
       const at = fetched === this.#fetched ? -1 : this.#waiting.indexOf(fetched!)
       const next = fetched === undefined ? this.#fetched : this.#waiting[at + 1]
       if (next === undefined) return undefined
-      this.#peeked = { fetched: next, reader: new BatchReader(next.batches) }
+      this.#peeked.set(purpose, { fetched: next, reader: new BatchReader(next.batches) })
     }
   }
 
@@ -112,14 +118,16 @@ export class RecordQueue {
 
   rewind(offset: number): void {
     this.#waiting = []
-    this.#fetched = this.#peeked = this.reader = this.#processed = undefined
+    this.#peeked.clear()
+    this.#fetched = this.reader = this.#processed = undefined
     this.sizeBytes = 0
     this.readTo = offset
   }
 
   #nextFetched(): boolean {
     this.sizeBytes -= this.#fetched?.sizeBytes ?? 0
-    if (this.#peeked?.fetched === this.#fetched) this.#peeked = undefined
+    for (const [purpose, { fetched }] of this.#peeked)
+      if (fetched === this.#fetched) this.#peeked.delete(purpose)
     this.#fetched = this.#waiting.shift()
     this.reader = this.#fetched?.reader
     if (this.#fetched === undefined) return false

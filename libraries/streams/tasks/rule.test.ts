@@ -232,6 +232,7 @@ describe('one rule of time', () => {
             orders,
             {
               emits: json<number>(),
+              sendsTo: way === 'emit' ? [] : [fired],
               onTimer: ({ emit, send }) => (way === 'emit' ? emit(1) : send(fired, 'all', 1)),
             },
             (_, { timer }) => timer.in(3),

@@ -12,7 +12,7 @@ import { Calls, type CallsDeps } from '../flow/calls/calls.ts'
 import { allReadersOf, type Definition } from '../graph/definition.ts'
 import { type LoadedStore, topicsOf } from '../graph/graph.ts'
 import type { TopicFacts } from '../graph/topics.ts'
-import type { Notes, Output, Position, TopicPartition } from '../partition.ts'
+import type { Output, Position, TopicPartition } from '../partition.ts'
 import { PartitionMap } from '../partition-map.ts'
 import type { CommittedStore, StoredValue } from '../state/committed-store.ts'
 import { SchemaWaiter } from '../stores/schema-codecs.ts'
@@ -34,7 +34,7 @@ import { Warnings } from './warnings.ts'
 
 export interface TasksDeps
   extends Omit<CallsDeps, 'activity'>,
-    Pick<InputDeps, 'isClockStopped' | 'quietMs'> {
+    Pick<InputDeps, 'isClockStopped' | 'quietMs' | 'looksAhead'> {
   readonly topics: TopicFacts
   /** Holds the records of the sort buffers. By default, they stay in memory. */
   readonly spill?: Spill
@@ -95,7 +95,7 @@ export class Tasks {
   /** The time at which the tasks stop reading their input, in order to drain. */
   untilMs: ProgressMs = Number.POSITIVE_INFINITY
   readonly #app: Definition
-  #plans: readonly Plan[]
+  readonly #plans: readonly Plan[]
   readonly #deps: TasksDeps
   readonly #taskDeps: TaskDeps & InputDeps
   /** The highest time that any partition of each input topic is known to have reached. */
@@ -127,7 +127,7 @@ export class Tasks {
     const { clock, log, topics } = deps
     this.#app = app
     this.#deps = deps
-    this.#plans = this.#plan()
+    this.#plans = plansOf(app.parts)
     this.waiter = new SchemaWaiter(log)
     this.activity = new Activity(allReadersOf(app))
     this.drops = new Drops(app.name, clock, log)
@@ -156,7 +156,7 @@ export class Tasks {
       onWanted: (seenMs) => {
         if (seenMs > this.#wantedMs) this.#wantedMs = seenMs
       },
-      onLoops: (loops) => this.learn({ loops }),
+      accepted: app.accepted ?? [],
       activity: this.activity,
       calls: this.calls,
       global: (store) => this.globals.rowsOf(store)!,
@@ -165,28 +165,6 @@ export class Tasks {
       onNotReady: (error) => this.#onNotReady(error),
       onUnwritable: (store) => this.#onUnwritable(store),
     }
-  }
-
-  #plan(): Plan[] {
-    const { parts, loops } = this.#app
-    return plansOf(parts, { loops: [...loops].sort() })
-  }
-
-  /**
-   * Takes note of handlers that send to input topics. The tasks that are open did not order those
-   * records, so their uncommitted work is done again.
-   */
-  learn({ loops = [] }: Notes): void {
-    const { flow } = this.#plans[0]!
-    const added = loops.filter((loop) => {
-      const [name, topic] = loop.split(' ')
-      const node = flow.nodes.find(({ calls }) => calls?.name === name)
-      return !this.#app.loops.has(loop) && node !== undefined && flow.canLoop(node, topic!)
-    })
-    if (added.length === 0) return
-    for (const loop of added) this.#app.loops.add(loop)
-    this.#plans = this.#plan()
-    this.#mustReset ||= this.#slots.size > 0
   }
 
   /** Takes note of what other processes and earlier runs know of the keys. Throws UserError. */
@@ -198,18 +176,13 @@ export class Tasks {
   get watches(): 'reports' | 'time' | undefined {
     const inputs = this.partitions
     if (inputs.some(({ buffer, isOwn }) => buffer !== undefined && !isOwn)) return 'reports'
-    const isDependent = this.#plans.some(({ peers, inputs, loops }) => {
-      const mayLoop = loops.length > 0 || inputs.values().some((one) => one.mayLoop)
-      return mayLoop || peers.length > 0
-    })
-    return isDependent ? 'time' : undefined
+    return this.#plans.some(({ peers }) => peers.length > 0) ? 'time' : undefined
   }
 
   /** Learns how far other tasks have come from the positions that they have committed. */
   observe(positions: readonly Position[]): void {
     for (const position of positions) {
       const { topic, partition, reachedMs = -1, reports, ahead = NO_TIME } = position
-      this.learn(position)
       this.#onTime(topic, higher({ ms: reachedMs }, ahead))
       const plan = this.#plans.find(({ inputs }) => inputs.has(topic))
       if (!plan || reports === undefined || this.#noted.get(topic, partition) === reports) continue

@@ -3,7 +3,6 @@ import type { Clock } from '../../../base/clock.ts'
 import type { ProducerRecord } from '../../client/producer-record.ts'
 import { ROW_CHANGES, type RowChange } from '../flow/tables/table.ts'
 import { eagerPortOf, joined } from '../flow/updates.ts'
-import { isDeclared } from '../graph/dataflow.ts'
 import type { Forward, Keeper, LoadedStore, Node, Row, TaskContext } from '../graph/graph.ts'
 import { partitionBy } from '../graph/partitioners.ts'
 import { historiesOf, isUnordered, pendingFor } from '../graph/stages.ts'
@@ -14,7 +13,7 @@ import { SortedKeys } from '../state/sorted-keys.ts'
 import { type Entry, entryCodec } from '../stores/pending.ts'
 import type { Store } from '../stores/store.ts'
 import { isAheadOfClock, JUMP_MS } from '../time/partition-clock.ts'
-import { beforePhases, END, earlier, Moment, type ProgressMs, type WallMs } from '../time/stamp.ts'
+import { END, earlier, Moment, type ProgressMs, type WallMs } from '../time/stamp.ts'
 import { withLoopStamp, withStamp } from '../time/stamp-headers.ts'
 import type { WallClock } from '../time/wall-clock.ts'
 import { OperatorClock } from './clock.ts'
@@ -22,6 +21,7 @@ import { FirstBacklog } from './first-backlog.ts'
 import type { Lane } from './lane.ts'
 import { History, Waiting } from './pending-stores.ts'
 import type { Plan } from './plan.ts'
+import { LOOK_AHEAD_MS } from './rows-ahead.ts'
 import { irrevocable, type Steps } from './steps.ts'
 import { unorderedError } from './unordered.ts'
 
@@ -34,8 +34,6 @@ export interface OperatorsDeps {
   readonly global: (store: Store) => CommittedStore
   /** Called when other tasks should report on the input that existed at a time. */
   readonly onWanted: (seenMs: WallMs) => void
-  /** Called when a handler turns out to write to an input topic. */
-  readonly onLoops: (loops: readonly string[]) => void
 }
 
 /** The task in which the operators run. */
@@ -46,6 +44,8 @@ export interface Host {
   readonly lanes: ReadonlyMap<number, Lane>
   readonly loaded: ReadonlyMap<string, LoadedStore>
   awaitRow(waitMs: number): void
+  rowAhead(table: Node, key: unknown, known: () => unknown): unknown
+  checkRows(lookup: Node): void
   /** Stops the application without another commit. */
   fail(error: Error): void
 }
@@ -295,6 +295,9 @@ export class Operators {
         }),
       drop: (owner, reason) => steps.drop(owner, reason),
       awaitRow: (waitMs) => this.#host.awaitRow(waitMs),
+      rowAhead: (table, key) =>
+        this.#host.rowAhead(table, key, () => this.#rowOf(table, key, LOOK_AHEAD_MS).value),
+      checkRows: () => this.#host.checkRows(node),
       ifFailed: (...recoveries) => steps.ifFailed(recoveries),
     }
   }
@@ -310,7 +313,6 @@ export class Operators {
     const { flow } = this.#host.plan
     const error = unorderedError(flow, handler, topic)
     if (error !== undefined) this.#host.fail(error)
-    else if (flow.canLoop(handler, topic)) this.#deps.onLoops([`${handler.name} ${topic}`])
   }
 
   #rowOf(table: Node, key: unknown, aheadMs: number): Row {
@@ -324,9 +326,7 @@ export class Operators {
     const moment = cause.deferred()
     this.#deps.onWanted(moment.seenMs)
     if (node.sink?.isOwn === true) return withStamp(record, moment)
-    const { ms, tie } = isDeclared(node, topic) ? moment : beforePhases(moment)
-    const loop = { app: this.#deps.app, topic }
-    return withLoopStamp(record, loop, this.#host.plan.loops, new Moment(ms, tie, moment.seenMs))
+    return withLoopStamp(record, { app: this.#deps.app, topic }, moment)
   }
 
   /** Partitions a record of a repartition topic like the topics that it will be joined with. */

@@ -1,6 +1,5 @@
 /** Connects the lanes of a task with the other tasks: whom they wait for, and what they report. */
 import type { Clock } from '../../../base/clock.ts'
-import { isDeclared } from '../graph/dataflow.ts'
 import type { TopicFacts } from '../graph/topics.ts'
 import type { Notes, Position } from '../partition.ts'
 import { type Highest, higher, NO_TIME } from '../time/feed.ts'
@@ -11,7 +10,7 @@ import {
   type Report,
   type Reports,
 } from '../time/reports.ts'
-import { beforePhases, isBefore, type WallMs } from '../time/stamp.ts'
+import { isBefore, type WallMs } from '../time/stamp.ts'
 import type { Listener } from '../time/upstream.ts'
 import type { WallClock } from '../time/wall-clock.ts'
 import type { Input } from './input.ts'
@@ -121,8 +120,8 @@ export class TaskTime implements Listener {
    * topic has readers that know nothing of reports, so its reports are committed with the offsets.
    */
   takeReports(): { readonly reports: readonly TopicReport[]; readonly notes: Notes } {
-    const { flow, part, stageOf, timeOf, loops } = this.#plan
-    if (this.#reported.size === 0) return { reports: [], notes: loops.length > 0 ? { loops } : {} }
+    const { flow, part, stageOf, timeOf } = this.#plan
+    if (this.#reported.size === 0) return { reports: [], notes: {} }
     // Tasks that feed each other would otherwise answer each other's reports forever.
     const { hasNews } = this
     if (hasNews) for (const lane of this.#reported.keys()) this.#reported.set(lane, lane.progress())
@@ -144,11 +143,8 @@ export class TaskTime implements Listener {
     if (hasNews)
       this.#reportedAt = { atMs: this.#deps.clock.nowMs(), wantedMs: this.#deps.wantedMs() }
     const tasks = [...noted.values()]
-    const notes = {
-      ...(tasks.length > 0 && { reports: encodeReports({ ...this.#reportedAt, tasks }) }),
-      ...(loops.length > 0 && { loops }),
-    }
-    return { reports, notes }
+    if (tasks.length === 0) return { reports, notes: {} }
+    return { reports, notes: { reports: encodeReports({ ...this.#reportedAt, tasks }) } }
   }
 }
 
@@ -162,11 +158,7 @@ export function notedReports(plan: Plan, position: Position, topic: string): Rep
   const tasks = flow.writers.get(topic)!.flatMap((node) => {
     const report = noted.tasks.find(({ writer }) => writer === String(stageOf(node).lane))
     if (report === undefined || flow.partOf(node) !== part) return []
-    const own = { ...report, writer: writerName(flow, topic, node, position.partition) }
-    if (isDeclared(node, topic)) return [own]
-    // A task that has not learned of the loop yet does not account for the handler's calls.
-    if (!position.loops?.includes(`${node.name} ${topic}`)) return []
-    return [{ ...own, done: beforePhases(own.done), next: beforePhases(own.next) }]
+    return [{ ...report, writer: writerName(flow, topic, node, position.partition) }]
   })
   return { ...noted, tasks }
 }

@@ -31,6 +31,7 @@ import type { KeyCheck } from './key-check.ts'
 import type { Worker } from './lane.ts'
 import type { Plan } from './plan.ts'
 import { NO_HEADERS } from './results.ts'
+import { LOOK_AHEAD_MS, originOf } from './rows-ahead.ts'
 import { Steps, type StepsDeps, type StepsOwner } from './steps.ts'
 import { Operators, type OperatorsDeps } from './task-operators.ts'
 import { TaskTime, type TimeDeps, type TopicReport } from './task-time.ts'
@@ -136,7 +137,8 @@ export class Task implements StepsOwner, Worker {
     const { lanes } = this.#time
     const awaitRow = (waitMs: number) => this.#awaitRow(waitMs)
     const fail = (error: Error) => this.stop(error, false)
-    const host = { plan, partition, steps, lanes, loaded, awaitRow, fail }
+    const [rowAhead, checkRows] = [this.#rowAhead.bind(this), this.#checkRows.bind(this)]
+    const host = { plan, partition, steps, lanes, loaded, awaitRow, rowAhead, checkRows, fail }
     this.#operators = new Operators(host, deps)
     this.#entrances = new Map(
       inputs.map((input) => {
@@ -164,6 +166,9 @@ export class Task implements StepsOwner, Worker {
     }
     for (const node of plan.part.stores) {
       const { staleRows } = loaded.get(node.store!.name)!
+      // The rows are deleted first, because the time of their tombstones is lost.
+      if (staleRows?.length)
+        inputs.find(({ nodes }) => nodes[0] === node)!.gap?.open(0, this.#openedMs)
       if (staleRows) this.#firstSteps.push((start) => this.#delete(node, staleRows, start))
     }
   }
@@ -340,6 +345,7 @@ export class Task implements StepsOwner, Worker {
 
   /** Passes the current record to its source nodes. Returns false if it remains unprocessed. */
   #runRecord(input: Input): boolean {
+    if (input.isHeld?.()) return false
     this.#isCommitDue = true
     const entrances = this.#entrances.get(input)!
     let hasFailed = false
@@ -359,6 +365,31 @@ export class Task implements StepsOwner, Worker {
     // The record may have brought the row for which another input is waiting.
     if (this.inputs.length > 1) for (const other of this.inputs) other.waitMs = other.minWaitMs
     return true
+  }
+
+  #checkRows(lookup: Node): void {
+    for (const { gap, plan } of this.inputs) {
+      if (!gap?.affects(this.#steps.moment.ms) || !plan.lookups.includes(lookup)) continue
+      this.stop(gap.error(this.#deps.clock.nowMs()), false)
+    }
+  }
+
+  /** `known` returns the row if the table has already processed it, as in an earlier lane. */
+  #rowAhead(table: Node, key: unknown, known: () => unknown): unknown {
+    const { input, moment } = this.#steps
+    const source = this.inputs.find(({ nodes }) => nodes[0] === originOf(table))
+    if (input === undefined || input === source || source?.rowsAhead === undefined) return undefined
+    const { clock, wallClock } = this.#deps
+    const writtenMs = wallClock.nowMs() - (clock.nowMs() - input.record.writtenMs)
+    const dueMs = Math.min(input.arrivedMs, writtenMs) + LOOK_AHEAD_MS
+    const find = () => known() ?? source.rowsAhead!.find(table, key, moment.ms + LOOK_AHEAD_MS)
+    const mayCome = () =>
+      source.rowsAhead!.needsMore && source.fetches.atEndMs < Math.max(dueMs, moment.seenMs)
+    const row = find()
+    if (row !== undefined || !mayCome()) return row
+    input.awaitRow(input.waitMs)
+    input.isHeld = () => find() === undefined && mayCome()
+    throw ROW_MISSING
   }
 
   #awaitRow(waitMs: number): void {
@@ -439,13 +470,13 @@ export class Task implements StepsOwner, Worker {
   }
 
   /** Returns what to commit with the offset of an input. */
-  #notesOf(input: Input, { reports, loops }: Notes): Notes {
+  #notesOf(input: Input, { reports }: Notes): Notes {
     let notes: Notes = migrationNotesOf(input.committed)
     const table = input.nodes[0]!.store
     if (reports !== undefined && input === this.inputs[0]) notes = { ...notes, reports }
     const keys = this.#deps.keyChecks.get(input.topic)?.notes
     if (keys !== undefined) notes = { ...notes, keys }
-    if (loops !== undefined) notes = { ...notes, loops }
+    if (input.gap !== undefined) notes = { ...notes, gap: input.gap.note }
     if (input.ahead !== undefined) notes = { ...notes, ahead: input.ahead }
     if (table !== undefined && this.#deps.topics.backupOf(table) !== undefined) {
       notes = { ...notes, loggedAs: table.name }

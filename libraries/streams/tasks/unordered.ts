@@ -33,9 +33,6 @@ export function unorderedError(flow: Dataflow, writer: Node, topic: string): Use
   if (flow.hasOwnTime(writer, topic)) {
     return errorOf('reads it with another time', 'Set time where the records are first read')
   }
-  // A task that reads nothing else cannot have gone ahead of the first record.
-  const { sources } = flow.partOf(readers[0]!)
-  const isAlone = sources.every((one) => readers.includes(one))
-  if (isDeclared(writer, topic) || (isAlone && flow.canLoop(writer, topic))) return undefined
+  if (isDeclared(writer, topic)) return undefined
   return errorOf('does not wait for it', `Add the topic to the option sendsTo of ${writer.name}`)
 }

@@ -20,6 +20,7 @@ import { type Duration, durationMs } from '../../client/options/duration.ts'
 import type { ProducerRecord } from '../../client/producer-record.ts'
 import type { Topic } from '../../client/topics/topic.ts'
 import type { App } from '../app.ts'
+import { spentBy, stopFor } from '../doubts.ts'
 import {
   changelogOf,
   type Definition,
@@ -37,14 +38,10 @@ import { ROW_BYTES_MIN, rowTopicsOf } from '../graph/topics.ts'
 import { checkRounded } from '../migrations/rounded-state.ts'
 import type { Position } from '../partition.ts'
 import { PartitionMap } from '../partition-map.ts'
+import { outlineOf } from '../release/outline.ts'
 import { loadStores } from '../release/task-stores.ts'
-import {
-  checkLeftovers,
-  compareTopology,
-  stateTopicsOf,
-  type Topology,
-  topologyTopicOf,
-} from '../release/topology.ts'
+import { stateTopicsOf, type Topology, topologyTopicOf } from '../release/topology.ts'
+import { storesToScan, verdictOf } from '../release/verdict.ts'
 import type { StartOptions } from '../running.ts'
 import type { StoreSource } from '../state/committed-store.ts'
 import { MemoryStore } from '../state/memory-store.ts'
@@ -223,20 +220,12 @@ export class Driver<R = unknown> {
     options: Pick<StartOptions, 'accept'> = {},
   ): Promise<Driver<N>> {
     checkOptionNames('upgrade()', options, { accept: true })
-    const app = { ...release, accepted: options.accept }
+    const consent = { spent: spentBy(this.#app), used: new Set<string>() }
+    const app = { ...release, accepted: options.accept, consent }
     await this.#ready
     if (this.#failure === undefined) await this.#settle()
     const upgraded = this as unknown as Driver<N>
     const next = this.#compare(app)
-    await checkLeftovers(app, this.#topology, next, {
-      withRecords: async (isChosen) =>
-        this.#tasks.partitions.find((one) => one.isOwn && !one.isCaughtUp && isChosen(one.topic))
-          ?.topic,
-      hasEntries: async (changelog) =>
-        this.#tasks.partitions.some(
-          ({ partition }) => this.#rowsOf({ name: changelog, changelog }, partition).rows.size > 0,
-        ),
-    })
     const previous = [this.#app, this.#topology, this.#created] as const
     this.#adopt(app, next)
     upgraded.#app = app
@@ -265,14 +254,31 @@ export class Driver<R = unknown> {
     return this.#partitioners.get(topic) ?? 'java'
   }
 
+  /** Returns the description of a version. Throws UserError if that version may not start. */
   #compare(app: Definition): Topology {
-    const exists = (topic: string) => this.#created.size === 0 || this.#created.has(topic)
-    const positions = inputsOf(app).flatMap((topic) => {
-      return Array.from({ length: this.#partitions }).flatMap(
-        (_, at) => this.#committed.get(topic, at) ?? [],
-      )
-    })
-    return compareTopology(app, { stored: this.#topology, exists, positions })
+    const outline = outlineOf(app)
+    const partitions = Array.from({ length: this.#partitions }, (_, at) => at)
+    const positions = inputsOf(app)
+      .flatMap((topic) => partitions.flatMap((at) => this.#committed.get(topic, at) ?? []))
+      .map((position) => ({ ...position, metadata: '' }))
+    const known = { outline, stored: this.#topology, positions, hasCheckpoints: true }
+    const hasRun = this.#created.size > 0
+    const behind = hasRun
+      ? this.#tasks.partitions.filter((one) => one.isOwn && !one.isCaughtUp)
+      : []
+    const facts = {
+      ...known,
+      hasRun,
+      topicIds: new Map(Array.from(this.#created, (topic) => [topic, ''])),
+      withRecords: behind.flatMap(({ topic }) => (outline.inputs.has(topic) ? [] : topic)),
+      withEntries: storesToScan(known).filter((name) => {
+        const source = { name, changelog: changelogOf(app.name, name) }
+        return partitions.some((at) => this.#rowsOf(source, at).rows.size > 0)
+      }),
+    }
+    const { topology, reasons } = verdictOf(facts, app)
+    stopFor(app, reasons)
+    return topology
   }
 
   #adopt(app: Definition, topology: Topology): void {
@@ -322,6 +328,7 @@ export class Driver<R = unknown> {
       },
       isEager: this.#options.everyUpdate ?? false,
       quietMs: 0,
+      looksAhead: false,
       isClockStopped: () => !this.#hasAdvanced,
       commitEveryMs: 0,
       log: this.#log,
@@ -378,7 +385,6 @@ export class Driver<R = unknown> {
     const all = await Promise.all(opened)
     for (const { position } of all) {
       this.#committed.set(position.topic, position.partition, position)
-      tasks.learn(position)
     }
     for (const { position, stores } of all) {
       tasks.open(position, stores)

@@ -35,6 +35,8 @@ export interface Witness {
   /** The event time, or -1 if the record cannot move the clock. */
   readonly timeMs: EventMs
   readonly arrivedMs: WallMs
+  /** The moment by which the time is in the future or not: its arrival, or an earlier one. */
+  readonly presentMs: WallMs
   readonly sizeBytes: number
 }
 
@@ -91,9 +93,10 @@ export function hasRunBefore(timeMs: number, witnessAt: WitnessAt): boolean | un
   return false
 }
 
-/** Consecutive records from the future: when the first arrived, and the first and last time. */
+/** Consecutive records from the future: the first one's moments, and the first and last time. */
 interface FutureRun {
-  readonly sinceMs: WallMs
+  readonly arrivedMs: WallMs
+  readonly presentMs: WallMs
   readonly firstMs: EventMs
   lastMs: EventMs
   count: number
@@ -150,7 +153,7 @@ export class PartitionClock {
       const witness = witnessAt(at)
       if (witness === undefined) return { count, isFinal: false }
       sizeBytes += witness.sizeBytes
-      if (this.wasFuture(witness.timeMs, witness.arrivedMs)) count++
+      if (this.wasFuture(witness.timeMs, witness.presentMs)) count++
       else if (witness.timeMs >= 0) return { count: 0, isFinal: true }
     }
     return { count, isFinal: true }
@@ -159,23 +162,27 @@ export class PartitionClock {
   /**
    * Returns the time that the partition has reached at `atMs`, or -1. Once it has had only future
    * records for `waitMs`, it advances at the pace of the wall clock. It keeps its earlier lag until
-   * the time of the first one is past, when a backlog would accept that time too.
+   * the time of the first one is past, when a backlog would accept that time too. Only the real
+   * time of arrival tells how long the partition `isIdle`.
    */
-  pacedMsAt(atMs: WallMs, waitMs: number): ProgressMs {
+  pacedMsAt(atMs: WallMs, waitMs: number, isIdle: boolean): ProgressMs {
     const run = this.#future
-    if (run === undefined || atMs - run.sinceMs < waitMs) return -1
+    if (run === undefined || atMs - (isIdle ? run.arrivedMs : run.presentMs) < waitMs) return -1
     const presentMs = this.punctualMsAt(atMs)
     const pacedMs = run.firstMs + waitMs <= presentMs ? presentMs : atMs - this.#lagMs
     return Math.floor(Math.min(run.lastMs, presentMs, pacedMs))
   }
 
-  /** Accounts for a record that has been processed. `timeMs` is -1 if it has no valid time. */
-  pass(timeMs: EventMs, placeMs: ProgressMs, arrivedMs: WallMs, isFuture: boolean): void {
+  /**
+   * Accounts for a record that has been processed. `timeMs` is -1 if it has no valid time, and
+   * `presentMs` is given if that time is in the future.
+   */
+  pass(timeMs: EventMs, placeMs: ProgressMs, arrivedMs: WallMs, presentMs?: WallMs): void {
     assert(placeMs >= this.#reachedMs, "a partition's clock never goes back")
     this.#reachedMs = placeMs
     if (timeMs === Number(placeMs)) this.#lagMs = arrivedMs - timeMs
-    if (isFuture) {
-      this.#future ??= { sinceMs: arrivedMs, firstMs: timeMs, lastMs: timeMs, count: 0 }
+    if (presentMs !== undefined) {
+      this.#future ??= { arrivedMs, presentMs, firstMs: timeMs, lastMs: timeMs, count: 0 }
       this.#future.lastMs = timeMs
       this.#future.count++
     } else if (timeMs >= 0) this.#future = undefined

@@ -2,7 +2,7 @@
  * The headers in which a record carries its stamp through a topic that its application reads again.
  *
  * In a repartition topic, the value of `odradek.order` is `# seenMs(8) ms(8) tie`.
- * In any other topic, `odradek.loop` has `APP,TOPIC,LOOPS` in front of the same value.
+ * In any other topic, `odradek.loop` has `APP,TOPIC,` in front of the same value.
  */
 
 import type { RecordHeader } from '../../../base/wire/batch/records.ts'
@@ -78,14 +78,13 @@ export interface Loop {
   readonly topic: string
 }
 
-/** Stamps a record for such a topic. It tells the reader of the known `Definition.loops`. */
+/** Stamps a record for such a topic. */
 export function withLoopStamp(
   record: ProducerRecord,
   { app, topic }: Loop,
-  loops: readonly string[],
   moment: Moment,
 ): ProducerRecord {
-  const header = { key: LOOP, value: encoded(`${app},${topic},${loops}`, moment) }
+  const header = { key: LOOP, value: encoded(`${app},${topic},`, moment) }
   return { ...record, headers: [...(record.headers ?? []), header] }
 }
 
@@ -94,13 +93,12 @@ export function loopStampOf(
   reader: BatchReader,
   { app, topic }: Loop,
   arrivedMs: WallMs,
-): { readonly loops: string; readonly moment: Moment } | undefined {
+): Moment | undefined {
   const last = reader.headers().at(-1)
   if (last?.key !== LOOP || last.value === null) return undefined
   const at = last.value.indexOf(MARK)
-  const [text, own] = [last.value.toString('latin1', 0, at), `${app},${topic},`]
-  const moment = decoded(last.value, at, last.value.length, arrivedMs)
-  return text.startsWith(own) && moment ? { loops: text.slice(own.length), moment } : undefined
+  const isOwn = last.value.toString('latin1', 0, at).startsWith(`${app},${topic},`)
+  return isOwn ? decoded(last.value, at, last.value.length, arrivedMs) : undefined
 }
 
 export function withoutStamp(headers: readonly RecordHeader[]): readonly RecordHeader[] {

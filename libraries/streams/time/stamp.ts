@@ -56,14 +56,6 @@ export function after({ ms, tie }: Stamp): Stamp {
   return { ms, tie: `${tie}\xff` }
 }
 
-/**
- * Moves a stamp in front of all the phases of its millisecond, unless it belongs to a record. This
- * orders what a handler sends to an input topic, as the phases were assigned without knowing that.
- */
-export function beforePhases({ ms, tie }: Stamp): Stamp {
-  return { ms, tie: tie === '' || tie >= AFTER_PHASES ? tie : `\0${tie}` }
-}
-
 /** Returns the last millisecond in which `phase` has passed when work has reached a stamp. */
 export function passedMs({ ms, tie }: Stamp, phase: string): ProgressMs {
   return tie >= phase ? ms : ms - 1

@@ -61,11 +61,6 @@ export class PartitionerChoice {
     this.hasUnknownPlacement = part.sources.some(({ source }) => source!.partitioner === 'any')
   }
 
-  /** Whether keys are repartitioned by a partitioner that neither Java nor an input topic has. */
-  get isInherited(): boolean {
-    return this.name !== 'java' && this.hasRepartitionTopic && !this.#noted().includes(this.name)
-  }
-
   /** Chooses the partitioner if possible. Throws UserError if records would miss their state. */
   async read(): Promise<void> {
     if (this.#isSampled) return

@@ -78,10 +78,6 @@ export class ClusterTopics implements TopicFacts {
     return this.#choices.get(topic)?.name ?? 'java'
   }
 
-  hasInheritedPartitioner(topic: string): boolean {
-    return this.#choices.get(topic)?.isInherited === true
-  }
-
   hasUnknownPlacement(topic: string): boolean {
     return this.#choices.get(topic)?.hasUnknownPlacement === true
   }

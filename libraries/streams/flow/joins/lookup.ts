@@ -47,8 +47,10 @@ export function lookup(input: Edge, table: Node, { by, wait, isLeft, join }: Loo
         if (value === null) return task.drop(node, 'null_value')
         const rowKey = by === undefined ? key : synchronous(by(value, key), 'by')
         const hasKey = rowKey !== null && rowKey !== undefined
+        task.checkRows()
         const leadMs = task.leadMs(timestampMs)
         let row = hasKey ? find(task, table, rowKey, leadMs) : undefined
+        if (row === undefined && hasKey && wait === undefined) row = task.rowAhead(table, rowKey)
         if (row === undefined && hasKey && waitMs > 0)
           row = find(task, table, rowKey, leadMs + waitMs)
         if (row === undefined && hasKey && waitMs > 0) task.awaitRow(waitMs)

@@ -1,5 +1,6 @@
 /** The state that the aggregations over time windows, sliding windows and sessions share. */
 
+import { UserError } from '../../../../base/errors.ts'
 import type { Edge, Forward, Keeper, Node, Outputs, TaskContext } from '../../graph/graph.ts'
 import { unroundingFold } from '../../migrations/rounded-values.ts'
 import type { CommittedStore } from '../../state/committed-store.ts'
@@ -31,12 +32,29 @@ function expiredMsOf(store: Store, nowMs: number, emittedToMs: number): number {
   return Math.min(nowMs - store.retentionMs! - store.sizeMs, neededMs)
 }
 
+/** Works like `expiredMsOf`, as of the last commit. Returns 0 for a store without a clock. */
+function committedExpiryOf(store: Store, rows: CommittedStore): number {
+  const clock = store.retentionMs === undefined ? undefined : decodeClock(rows.get(CLOCK_KEY))
+  return clock === undefined ? 0 : expiredMsOf(store, clock.timeMs, timeAt(clock.emittedTo, 0))
+}
+
 /** Deletes the expired windows from a copy of another instance's store, as its owner does. */
 export function expireCopy(store: Store, rows: CommittedStore): void {
-  const clock = store.retentionMs === undefined ? undefined : decodeClock(rows.get(CLOCK_KEY))
-  if (clock === undefined) return
-  const expiredMs = expiredMsOf(store, clock.timeMs, timeAt(clock.emittedTo, 0))
-  dropExpired(rows, expiredMs, store.retentionMs! * DROP_STEP)
+  dropExpired(rows, committedExpiryOf(store, rows), (store.retentionMs ?? Infinity) * DROP_STEP)
+}
+
+/** Throws UserError if a query would lack windows only because of the default retention. */
+export function checkRetained(store: Store, rows: CommittedStore, fromMs: number): void {
+  if (store.hasRetention !== false) return
+  const expiredMs = committedExpiryOf(store, rows)
+  if (expiredMs <= Math.max(0, fromMs)) return
+  throw new UserError(
+    `the windows of ${store.name} before ${Temporal.Instant.fromEpochMilliseconds(expiredMs)} ` +
+      'have expired. Query a later period, or give the windows the option retention, which ' +
+      'keeps future ones for that long and lets a query leave out the older ones',
+    1,
+    { code: 'conflict' },
+  )
 }
 
 export abstract class WindowedState<F extends Fold = Fold> implements Keeper {

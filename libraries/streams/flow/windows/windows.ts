@@ -15,6 +15,8 @@ export interface TimeWindows {
   /** The grace period for out-of-order records, measured in stream time. */
   readonly graceMs: number
   readonly retentionMs: number
+  /** Whether the program has declared `retention`. */
+  readonly hasRetention?: boolean
 }
 
 /** Windows that cover [start, start + `sizeMs`] and are aligned to the records of a key. */
@@ -23,6 +25,8 @@ export interface SlidingWindows {
   readonly sizeMs: number
   readonly graceMs: number
   readonly retentionMs: number
+  /** Whether the program has declared `retention`. */
+  readonly hasRetention?: boolean
 }
 
 /** Windows that group the records of a key until a period of inactivity exceeds `gapMs`. */
@@ -55,7 +59,10 @@ export interface Grace {
    * timestamps). Use '0s' if records arrive in order.
    */
   readonly grace: Duration
-  /** How long results can be queried. Default: one day, or until the window closes if later. */
+  /**
+   * How long results can be queried. By default, they are kept for a day, or until the window
+   * closes if that is later, and a query for an earlier period fails.
+   */
   readonly retention?: Duration | undefined
 }
 
@@ -80,7 +87,7 @@ export function hopping(
     throw new UserError(`every (${options.every}) must not exceed the window size (${size})`)
   }
   const graceMs = wholeMs('grace', options.grace, 0)
-  return { kind: 'time', sizeMs, advanceMs, graceMs, retentionMs: kept(options, sizeMs + graceMs) }
+  return { kind: 'time', sizeMs, advanceMs, graceMs, ...kept(options, sizeMs + graceMs) }
 }
 
 /**
@@ -104,7 +111,7 @@ export function sliding(size: Duration, options: Grace): SlidingWindows {
   checkOptionNames('sliding()', options, GRACE_OPTIONS)
   const sizeMs = wholeMs('the window size', size, 1)
   const graceMs = wholeMs('grace', options.grace, 0)
-  return { kind: 'sliding', sizeMs, graceMs, retentionMs: kept(options, sizeMs + graceMs) }
+  return { kind: 'sliding', sizeMs, graceMs, ...kept(options, sizeMs + graceMs) }
 }
 
 /** Defines session windows, which end when a key has had no records for `gap`. */
@@ -112,13 +119,20 @@ export function session(gap: Duration, options: Grace): SessionWindows {
   checkOptionNames('session()', options, GRACE_OPTIONS)
   const gapMs = wholeMs('the session gap', gap, 1)
   const graceMs = wholeMs('grace', options.grace, 0)
-  return { kind: 'session', gapMs, graceMs, retentionMs: kept(options, gapMs + graceMs) }
+  return { kind: 'session', gapMs, graceMs, ...kept(options, gapMs + graceMs) }
 }
 
 export type Windows = TimeWindows | SlidingWindows | SessionWindows
 export type Span = Pick<
   Store,
-  'kind' | 'sizeMs' | 'lagMs' | 'reachMs' | 'retentionMs' | 'advanceMs' | 'calendar'
+  | 'kind'
+  | 'sizeMs'
+  | 'lagMs'
+  | 'reachMs'
+  | 'retentionMs'
+  | 'hasRetention'
+  | 'advanceMs'
+  | 'calendar'
 >
 
 /** Returns the properties of a store that follow from its windows. */
@@ -128,9 +142,10 @@ export function spanOf(windows: Windows): Span {
     const { gapMs } = windows
     return { kind: 'session', sizeMs: 0, lagMs: gapMs + graceMs, reachMs: 2 * gapMs, retentionMs }
   }
-  const { sizeMs } = windows
+  const { sizeMs, hasRetention = false } = windows
   if (windows.kind === 'sliding') {
-    return { kind: 'sliding', sizeMs, lagMs: sizeMs + graceMs, reachMs: 2 * sizeMs, retentionMs }
+    const [lagMs, reachMs] = [sizeMs + graceMs, 2 * sizeMs]
+    return { kind: 'sliding', sizeMs, lagMs, reachMs, retentionMs, hasRetention }
   }
   // The last timestamp in a time window is one less than its end.
   const lagMs = sizeMs - 1 + graceMs
@@ -142,6 +157,7 @@ export function spanOf(windows: Windows): Span {
     lagMs,
     reachMs: 0,
     retentionMs,
+    hasRetention,
     ...(calendar && { calendar }),
   }
 }
@@ -171,10 +187,13 @@ export function joinBoundsOf(window: JoinWindow): JoinBounds {
   }
 }
 
-function kept({ retention }: Grace, leastMs: number): number {
-  if (retention === undefined) return Math.max(RETENTION_MS, leastMs)
+function kept(
+  { retention }: Grace,
+  leastMs: number,
+): Pick<TimeWindows, 'retentionMs' | 'hasRetention'> {
+  if (retention === undefined) return { retentionMs: Math.max(RETENTION_MS, leastMs) }
   const retentionMs = wholeMs('retention', retention, 1)
-  if (retentionMs >= leastMs) return retentionMs
+  if (retentionMs >= leastMs) return { retentionMs, hasRetention: true }
   throw new UserError(`retention (${retention}) must cover the window and its grace period`)
 }
 

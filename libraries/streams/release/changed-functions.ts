@@ -5,6 +5,7 @@
  * Invariant: this module only reads. It neither ends nor waits for the transactions of others.
  */
 import type { Cluster } from '../../client/cluster.ts'
+import type { Reason } from '../doubts.ts'
 import { changelogOf, type Definition } from '../graph/definition.ts'
 import type { Position } from '../partition.ts'
 import { committedPositions } from '../predecessors.ts'
@@ -14,7 +15,7 @@ import { type Probe, ROWS_MAX, RowSample } from '../stores/row-sample.ts'
 import type { SchemaWaiter } from '../stores/schema-codecs.ts'
 import type { Store } from '../stores/store.ts'
 import { sourceOf } from '../stores/store-form.ts'
-import { compareSample, probesOf } from './task-stores.ts'
+import { changedFunction, compareSample, probesOf } from './task-stores.ts'
 
 /** How often a partition is compared, if its owner always commits at the wrong moment. */
 const ROUNDS_MAX = 20
@@ -22,7 +23,7 @@ const ROUNDS_MAX = 20
 export interface ReleaseCheckDeps {
   readonly cluster: Cluster
   readonly waiter: SchemaWaiter
-  readonly exists: (topic: string) => Promise<boolean>
+  readonly exists: (topic: string) => boolean
 }
 
 /** One partition of a table whose rows have results in the state of other operators. */
@@ -35,12 +36,13 @@ interface Subject {
   readonly rows: FirstRows
 }
 
-/** Throws UserError if a function has changed. Also throws KafkaError and ClientError. */
-export async function checkFunctions(
+/** Throws KafkaError or ClientError. */
+export async function changedFunctions(
   deps: ReleaseCheckDeps,
   app: Definition,
   positions: readonly Position[],
-): Promise<void> {
+): Promise<Reason[]> {
+  const changed: Reason[] = []
   let pending = (await Promise.all(positions.map((one) => subjectsOf(deps, app, one)))).flat()
   const stableEnds = () => Promise.all(pending.map(({ changelog }) => changelog.stableEnd()))
   for (let round = 0; round < ROUNDS_MAX && pending.length > 0; round++) {
@@ -54,13 +56,14 @@ export async function checkFunctions(
       const position = committed.find((one) => one.topic === topic && one.partition === partition)
       if (position === undefined) continue
       const isDecided =
-        (await compareAt(deps, app, subject, position, before[at]!)) ||
-        (await compareAt(deps, app, subject, position, after[at]!))
+        (await compareAt(deps, subject, position, before[at]!, changed)) ||
+        (await compareAt(deps, subject, position, after[at]!, changed))
       if (isDecided) subject.rows.clear()
       else undecided.push(subject)
     }
     pending = undecided
   }
+  return changed
 }
 
 async function subjectsOf(
@@ -76,7 +79,7 @@ async function subjectsOf(
   for (const table of new Set(noted.map((one) => one.table))) {
     const { name, isCopy } = table
     const source = isCopy ? { name, changelog: changelogOf(app.name, name) } : sourceOf(table)
-    if (!(await exists(source.changelog))) continue
+    if (!exists(source.changelog)) continue
     const changelog = await TopicChangelog.open(cluster, source, partition, async () => {})
     const probes = noted.flatMap((one) => (one.table === table ? [one.probe] : []))
     subjects.push({ position, table, probes, changelog, rows: new FirstRows(changelog, ROWS_MAX) })
@@ -87,16 +90,18 @@ async function subjectsOf(
 /** Returns false if the rows before a changelog offset are not those of the position's samples. */
 async function compareAt(
   { waiter }: ReleaseCheckDeps,
-  app: Definition,
   { table, probes, rows }: Subject,
   position: Position,
   end: number,
+  changed: Reason[],
 ): Promise<boolean> {
   const entries = await rows.before(end)
   let isDecided = true
   for (const probe of probes) {
     const sample = await RowSample.load(table, probe, entries, waiter)
-    if (compareSample(app, sample, position) === 'other rows') isDecided = false
+    const verdict = compareSample(sample, position)
+    if (verdict === 'other rows') isDecided = false
+    if (verdict === 'other results') changed.push(changedFunction(sample))
   }
   return isDecided
 }
