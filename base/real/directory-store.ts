@@ -67,12 +67,10 @@ export class DirectoryStore implements ObjectStore {
       // A temporary file that a crash leaves behind is listed, so that a sweep deletes it.
       const temporary = `${path}.${randomUUID()}.tmp`
       try {
-        const file = await open(temporary, 'wx', FILE_MODE)
-        try {
+        {
+          await using file = await open(temporary, 'wx', FILE_MODE)
           await file.writeFile(bytes)
           await file.sync()
-        } finally {
-          await file.close()
         }
         await this.#verify(temporary, bytes)
         // The caller may have reused `bytes` since, and another attempt may have stored the object.
@@ -272,26 +270,18 @@ export class DirectoryStore implements ObjectStore {
 
 async function syncDirectory(path: string): Promise<void> {
   if (process.platform === 'win32') return // Windows cannot open a directory.
-  const directory = await open(path, 'r')
-  try {
-    await directory.sync()
-  } finally {
-    await directory.close()
-  }
+  await using directory = await open(path, 'r')
+  await directory.sync()
 }
 
 /** Throws unless the file contains exactly `bytes`. */
 async function compare(path: string, flags: number, bytes: Buffer, chunk: Uint8Array) {
-  const file = await open(path, constants.O_RDONLY | flags)
-  try {
-    for (let position = 0; position <= bytes.length; position += chunk.length) {
-      const { bytesRead } = await file.read(chunk, 0, chunk.length, position)
-      const expected = bytes.subarray(position, position + chunk.length)
-      if (!expected.equals(chunk.subarray(0, bytesRead))) {
-        throw new Error('the file differs from what was written')
-      }
+  await using file = await open(path, constants.O_RDONLY | flags)
+  for (let position = 0; position <= bytes.length; position += chunk.length) {
+    const { bytesRead } = await file.read(chunk, 0, chunk.length, position)
+    const expected = bytes.subarray(position, position + chunk.length)
+    if (!expected.equals(chunk.subarray(0, bytesRead))) {
+      throw new Error('the file differs from what was written')
     }
-  } finally {
-    await file.close()
   }
 }

@@ -363,12 +363,10 @@ export class RealDisk implements Disk {
     const temporary = `${path}.tmp`
     const flags = fs.constants.O_RDWR | fs.constants.O_CREAT | fs.constants.O_TRUNC
     const fd = attempt(temporary, 'open', () => fs.openSync(temporary, flags, FILE_MODE))
-    const file = new RealFile(this.#pool, temporary, fd, 0)
-    try {
+    {
+      using file = new RealFile(this.#pool, temporary, fd, 0)
       file.write(content, 0, content.length, 0)
       await file.sync().catch(rethrowAsScratch)
-    } finally {
-      file.close()
     }
     this.rename(temporary, path)
     await this.syncDirectory(dirname(path))

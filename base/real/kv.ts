@@ -96,15 +96,11 @@ class RealKv implements Kv {
   async *entries(range: KvRange = {}): AsyncGenerator<readonly [Buffer, Buffer]> {
     const { limit = -1, isReversed: reverse = false } = range
     const options = { ...bounds(range), limit, reverse, highWaterMarkBytes: ITERATOR_BYTES }
-    const iterator = await this.#attempt('read', async () => this.#store.iterator(options))
-    try {
-      for (;;) {
-        const entries = await this.#attempt('read', () => iterator.nextv(ENTRIES_AT_ONCE))
-        if (entries.length === 0) return
-        for (const [key, stored] of entries) yield [key, this.#unpack(key, stored)]
-      }
-    } finally {
-      await iterator.close()
+    await using iterator = await this.#attempt('read', async () => this.#store.iterator(options))
+    for (;;) {
+      const entries = await this.#attempt('read', () => iterator.nextv(ENTRIES_AT_ONCE))
+      if (entries.length === 0) return
+      for (const [key, stored] of entries) yield [key, this.#unpack(key, stored)]
     }
   }
 

@@ -230,12 +230,10 @@ export class SimDisk implements Disk {
   async replaceFile(path: string, content: Uint8Array): Promise<void> {
     const temporary = `${path}.tmp`
     if (this.exists(temporary)) this.#tree.remove(temporary)
-    const file = this.open(temporary, 'new')
-    try {
+    {
+      using file = this.open(temporary, 'new')
       file.write(content, 0, content.length, 0)
       await file.sync().catch(rethrowAsScratch)
-    } finally {
-      file.close()
     }
     this.rename(temporary, path)
     const slash = path.lastIndexOf('/')

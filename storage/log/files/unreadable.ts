@@ -133,12 +133,8 @@ export function writeAround(disk: Disk, path: string, bytes: Buffer, position: n
 }
 
 function writeAt(disk: Disk, path: string, bytes: Buffer, position: number): void {
-  const file = disk.open(path, 'write')
-  try {
-    if (bytes.length > 0) file.write(bytes, 0, bytes.length, position)
-  } finally {
-    file.close()
-  }
+  using file = disk.open(path, 'write')
+  if (bytes.length > 0) file.write(bytes, 0, bytes.length, position)
 }
 
 function skip(error: unknown, block: Uint8Array, position: number, report?: OnUnreadable): void {

@@ -53,17 +53,13 @@ export async function rewriteFrom(
   for (const { file, acceptedBytes } of state.segmentsFrom(first.baseOffset)) {
     // Mutation test: forget-failed-fsync
     if (disk.exists(file.path)) {
-      const opened = disk.open(file.path, 'write')
-      try {
-        for (let at = from; at < acceptedBytes; at += CHUNK_BYTES) {
-          const target = chunk.subarray(0, Math.min(CHUNK_BYTES, acceptedBytes - at))
-          for (const [start, end] of readableRanges(opened, target, at)) {
-            await rewrite(state.deps, opened, chunk.subarray(start - at, end - at), start)
-            bytes += end - start
-          }
+      using opened = disk.open(file.path, 'write')
+      for (let at = from; at < acceptedBytes; at += CHUNK_BYTES) {
+        const target = chunk.subarray(0, Math.min(CHUNK_BYTES, acceptedBytes - at))
+        for (const [start, end] of readableRanges(opened, target, at)) {
+          await rewrite(state.deps, opened, chunk.subarray(start - at, end - at), start)
+          bytes += end - start
         }
-      } finally {
-        opened.close()
       }
     }
     from = 0

@@ -187,11 +187,9 @@ export function writeSnapshot(state: LogState, offset: number, bytes: Buffer): v
   const path = snapshotPath(state, offset)
   // A file left over from a full disk may be longer than the new snapshot.
   if (disk.exists(path)) disk.rename(path, `${path}.deleted`)
-  const file = disk.open(path, 'write')
-  try {
+  {
+    using file = disk.open(path, 'write')
     file.write(bytes, 0, bytes.length, 0)
-  } finally {
-    file.close()
   }
   state.names.markDirty()
 }

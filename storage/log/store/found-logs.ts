@@ -74,12 +74,8 @@ function isPartOf(disk: Disk, part: LogLocation, whole: LogLocation): boolean {
 
 function bytesBefore(disk: Disk, path: string, end: number): Buffer {
   const bytes = Buffer.alloc(Math.min(end, COMPARED_BYTES))
-  const file = disk.open(path, 'read')
-  try {
-    file.read(bytes, 0, bytes.length, end - bytes.length)
-  } finally {
-    file.close()
-  }
+  using file = disk.open(path, 'read')
+  file.read(bytes, 0, bytes.length, end - bytes.length)
   return bytes
 }
 

@@ -146,13 +146,9 @@ export class Reserve {
 
   /** Creates the empty file. It may exist with content if a power loss undid a rename. */
   async #makeEmpty(path: string): Promise<void> {
-    const file = this.#options.disk.open(path, 'write')
-    try {
-      if (file.size() > 0) await file.truncate(0)
-      this.#empty = path
-    } finally {
-      file.close()
-    }
+    using file = this.#options.disk.open(path, 'write')
+    if (file.size() > 0) await file.truncate(0)
+    this.#empty = path
   }
 
   #attempt(action: string, run: () => void): boolean {

@@ -393,12 +393,8 @@ export class LogStore {
     disk.makeDirectory(directory)
     const text = Buffer.from(renderTopicId(topicId))
     try {
-      const metadata = disk.open(`${directory}/${PARTITION_METADATA}`, 'new')
-      try {
-        metadata.write(text, 0, text.length, 0)
-      } finally {
-        metadata.close()
-      }
+      using metadata = disk.open(`${directory}/${PARTITION_METADATA}`, 'new')
+      metadata.write(text, 0, text.length, 0)
     } catch (error) {
       this.#unfinished.add(directory)
       await this.#removeUnfinished(directory)
