@@ -10,7 +10,7 @@
     <kafka.version>4.4.0</kafka.version>
     <!-- The Streams examples could not be resolved in 4.4.0. They use only the public API. -->
     <examples.version>4.3.1</examples.version>
-    <log4j.version>2.25.4</log4j.version>
+    <log4j.version>2.26.1</log4j.version>
   </properties>
   <dependencies>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>${kafka.version}</version></dependency>
