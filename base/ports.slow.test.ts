@@ -38,7 +38,9 @@ kvSuite('real', async () => {
   const store = join(directory, 'store')
   return { stores: realKvStores, directory: store, ...realDriver, close: async () => remove() }
 })
-networkSuite('real', () => ({ network: new RealNetwork(), host: '127.0.0.1', ...realDriver }))
+networkSuite('real', () => {
+  return { network: new RealNetwork(), host: '127.0.0.1', reusesMemory: true, ...realDriver }
+})
 networkSuite('real, by events', () => {
   return { network: new RealNetwork({ receives: 'events' }), host: '127.0.0.1', ...realDriver }
 })

@@ -63,27 +63,24 @@ export class BulkClient {
         socket.destroy()
       },
     })
-    const onread = {
-      buffer: () => connection.reader.space(),
-      callback(count: number) {
-        connection.onBytes(count)
-        return true
-      },
-    }
     const { host, port } = address
     const lookup = realNames.forPeerSocket
     const target = { host, port, lookup, autoSelectFamily: true, noDelay: true }
-    const socket = connect(certificates === undefined ? { ...target, onread } : target, () => {
+    const socket = connect(target, () => {
       hasConnected = true
-      if (certificates === undefined) socket.write(PLAIN_PREFACE)
-      else {
+      if (certificates === undefined) {
+        socket.write(PLAIN_PREFACE)
+        connection.attach(socket)
+      } else {
         socket.write(TLS_PREFACE, () => {
-          if (!socket.destroyed) connection.attach(secure(socket, certificates, connection))
+          if (socket.destroyed) return
+          const secured = secure(socket, certificates, connection)
+          connection.watch(secured)
+          connection.attach(secured)
         })
       }
     })
-    if (certificates === undefined) connection.attach(socket)
-    else connection.watch(socket)
+    connection.watch(socket)
     return connection
   }
 
@@ -186,8 +183,8 @@ export class BulkServer {
     const onClosed = () => void this.#connections.delete(connection)
     const connection = new SocketConnection({ clock, remote, messageBytesMax, service, onClosed })
     this.#connections.add(connection)
+    connection.watch(socket)
     connection.attach(socket)
-    socket.resume()
     return connection
   }
 

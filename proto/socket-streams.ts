@@ -8,6 +8,7 @@
  */
 import type { Socket } from 'node:net'
 import type { Clock, Timer } from '../base/clock.ts'
+import { readInto } from '../base/real/receive.ts'
 import {
   RpcError,
   type RpcIdentity,
@@ -101,8 +102,8 @@ class SocketStream implements RpcStream {
 }
 
 export class SocketConnection {
-  readonly reader: FrameReader
   identity: RpcIdentity | undefined = undefined
+  readonly #reader: FrameReader
   readonly #deps: ConnectionDeps
   readonly #streams = new Map<number, SocketStream>()
   #state: 'connecting' | 'ready' | 'closed' = 'connecting'
@@ -121,7 +122,7 @@ export class SocketConnection {
   constructor(deps: ConnectionDeps) {
     this.#deps = deps
     // Until READY, a longer frame can only be the bytes of another protocol.
-    this.reader = new FrameReader(HEADER_BYTES, (buffer, start, end) => {
+    this.#reader = new FrameReader(HEADER_BYTES, (buffer, start, end) => {
       this.#onFrame(buffer, start, end)
     })
     this.#timer = deps.clock.after(TICK_MS, () => this.#tick())
@@ -135,12 +136,15 @@ export class SocketConnection {
     return this.#earlyBytes + (this.#socket?.writableLength ?? 0) >= WINDOW_BYTES
   }
 
-  /** Starts to use the socket. Unless it reads into `reader` by itself, it must emit its data. */
+  /** Starts to use an open socket that is being watched. */
   attach(socket: Socket): void {
     this.#socket = socket
-    socket.on('data', (bytes: Buffer) => this.#onRead(this.reader.add(bytes)))
+    const reader = this.#reader
+    const onRead = (count: number): void => this.#onRead(reader.advance(count))
+    if (!readInto(socket, () => reader.space(), onRead))
+      socket.on('data', (bytes: Buffer) => this.#onRead(reader.add(bytes)))
+    socket.resume()
     socket.on('drain', () => this.#onDrain())
-    this.watch(socket)
     if (this.#deps.service === undefined) return
     this.#becomeReady()
     this.write(READY, 0, NOTHING)
@@ -155,11 +159,6 @@ export class SocketConnection {
     socket.on('close', () => this.#lose('the connection was closed'))
   }
 
-  /** Called when the socket has read `count` bytes into `reader`. */
-  onBytes(count: number): void {
-    this.#onRead(this.reader.advance(count))
-  }
-
   #onRead(isValid: boolean): void {
     this.#silentTicks = 0
     if (isValid) return
@@ -169,7 +168,7 @@ export class SocketConnection {
 
   #becomeReady(): void {
     this.#state = 'ready'
-    this.reader.frameBytesMax = HEADER_BYTES + this.#deps.messageBytesMax
+    this.#reader.frameBytesMax = HEADER_BYTES + this.#deps.messageBytesMax
     if (this.#early.length > 0) this.#socket!.write(Buffer.concat(this.#early))
     this.#early = []
     this.#earlyBytes = 0

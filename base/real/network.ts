@@ -119,7 +119,7 @@ class RealConnection implements Connection {
 type Accept = (connection: Connection) => ConnectionHandler
 
 export interface RealNetworkOptions {
-  /** How accepted connections are read. 'events' is the fallback, and tests can force it. */
+  /** How accepted and TLS connections are read. 'events' is the fallback, and tests can force it. */
   readonly receives?: ReceiveMode
   /** Required for TLS listeners: one configuration for all, or one for each listener name. */
   readonly tls?: TlsListeners | Map<string, TlsListeners> | undefined
@@ -171,7 +171,7 @@ export class RealNetwork implements Network {
       const socket =
         client === undefined
           ? net.connect({ ...target, onread: onReadInto(onBytes), allowHalfOpen: false })
-          : client.connect(target, onBytes)
+          : client.connect(target)
       const timer = setTimeout(() => {
         const error = new Error(`connection to ${where} timed out after ${timeoutMs} ms`)
         socket.destroy(Object.assign(error, { syscall: 'connect' }))
@@ -184,6 +184,7 @@ export class RealNetwork implements Network {
       socket.once(client === undefined ? 'connect' : 'secureConnect', () => {
         clearTimeout(timer)
         socket.removeListener('error', failed)
+        if (client !== undefined) receiveFrom(socket, this.#receives, onBytes)
         const { remoteAddress = host } = socket
         const connection = new RealConnection(socket, { address: remoteAddress, port })
         receiver = handler(connection)
@@ -195,7 +196,7 @@ export class RealNetwork implements Network {
 
   #plain(accept: Accept): net.Server {
     const server = net.createServer({ pauseOnConnect: true })
-    server.on('connection', (socket) => this.#accepted(socket, accept, this.#receives))
+    server.on('connection', (socket) => this.#accepted(socket, accept))
     return server
   }
 
@@ -203,19 +204,19 @@ export class RealNetwork implements Network {
     const tls = this.#tls instanceof Map ? this.#tls.get(options.name ?? '') : this.#tls
     assert(tls !== undefined, 'a TLS listener has a certificate')
     const wasPending = options.beforeHandshake !== undefined
-    return tls.server((socket) => this.#accepted(socket, accept, 'events', wasPending), options)
+    return tls.server((socket) => this.#accepted(socket, accept, wasPending), options)
   }
 
-  #accepted(accepted: net.Socket, accept: Accept, receives: ReceiveMode, wasPending = false): void {
-    accepted.on('error', () => {})
-    const { remoteAddress: seen, remotePort: port } = accepted
+  #accepted(socket: net.Socket, accept: Accept, wasPending = false): void {
+    socket.on('error', () => {})
+    const { remoteAddress: seen, remotePort: port } = socket
     // The peer has already disconnected.
-    if (seen === undefined || port === undefined) return void accepted.destroy()
+    if (seen === undefined || port === undefined) return void socket.destroy()
     const address = peerAddress(seen)
     let handler: ConnectionHandler | undefined
     const onBytes: OnBytes = (slab, start, end) => handler?.onBytes(slab, start, end)
     const bytesMax = () => (handler === undefined ? 0 : (handler.readBytesMax ?? Infinity))
-    const socket = receiveFrom(accepted, receives, onBytes, bytesMax)
+    receiveFrom(socket, this.#receives, onBytes, bytesMax)
     const connection = new RealConnection(socket, { address, port })
     connection.wasPending = wasPending
     handler = accept(connection)

@@ -1,9 +1,8 @@
 /**
  * Reads from sockets into one buffer (slab) that all connections share, so idle connections hold no
- * memory. This is safe because the receiver consumes each read before the next one starts. If the
- * running Node version does not allow it for accepted sockets, 'data' events are used instead.
+ * memory. This is safe because the receiver consumes each read before the next one starts.
  */
-import net from 'node:net'
+import type net from 'node:net'
 
 /** Large enough for one read to return several large batches, most of which need no copy. */
 const SHARED_SLAB_BYTES = 256 * 1024
@@ -14,19 +13,19 @@ const READ_STEP_BYTES = 16 * 1024
 export type ReceiveMode = 'slab' | 'events'
 export type OnBytes = (slab: Buffer, start: number, end: number) => void
 
-export interface OnRead {
-  buffer: Buffer
-  callback: (bytes: number, buffer: Uint8Array) => boolean
-}
-
 /** On Windows, reads are in flight while the event loop runs, so each socket needs its own slab. */
 const isSlabShared = process.platform !== 'win32'
 let sharedSlab: Buffer | undefined
 
+function nextSlab(): Buffer {
+  if (!isSlabShared) return Buffer.allocUnsafeSlow(OWN_SLAB_BYTES)
+  sharedSlab ??= Buffer.allocUnsafeSlow(SHARED_SLAB_BYTES)
+  return sharedSlab
+}
+
 /** Returns a socket's `onread` option, which passes the data to `onBytes` and keeps reading. */
-export function onReadInto(onBytes: OnBytes): OnRead {
-  if (sharedSlab === undefined) sharedSlab = Buffer.allocUnsafeSlow(SHARED_SLAB_BYTES)
-  const buffer = isSlabShared ? sharedSlab : Buffer.allocUnsafeSlow(OWN_SLAB_BYTES)
+export function onReadInto(onBytes: OnBytes): net.OnReadOpts {
+  const buffer = nextSlab()
   return {
     buffer,
     callback(bytes) {
@@ -38,33 +37,45 @@ export function onReadInto(onBytes: OnBytes): OnRead {
 
 /** Node keeps the handle of a socket in this undocumented field. */
 interface WithHandle {
-  _handle?: object | null
+  _handle?: { useUserBuffer?(buffer: Buffer): void } | null
 }
 
 /**
- * Returns the socket to use instead of `accepted`, which must come from a server with
- * `pauseOnConnect`. Data is passed to `onBytes`, starting in the next turn at the earliest.
+ * Does for an open socket what the option `onread` does for a new one, which accepted sockets and
+ * TLS sockets that wrap another cannot have. Without it, each read and each TLS record allocates a
+ * Buffer. This needs private fields of Node. If they are missing, or the socket has already
+ * buffered some bytes, it returns false and the socket keeps emitting 'data'.
  */
+export function readInto(
+  socket: net.Socket,
+  nextBuffer: () => Buffer,
+  onRead: (count: number) => void,
+): boolean {
+  const symbols = Object.getOwnPropertySymbols(socket)
+  const [buffer, callback, next] = ['kBuffer', 'kBufferCb', 'kBufferGen'].map((name) =>
+    symbols.find(({ description }) => description === name),
+  )
+  const handle = (socket as WithHandle)._handle
+  if (!buffer || !callback || !next || !handle?.useUserBuffer) return false
+  if (socket.readableLength > 0) return false
+  const first = nextBuffer()
+  Object.assign(socket, { [buffer]: first, [callback]: onRead, [next]: nextBuffer })
+  handle.useUserBuffer(first)
+  return true
+}
+
+/** Passes the data of `socket` to `onBytes`, starting after this call at the earliest. */
 export function receiveFrom(
-  accepted: net.Socket,
+  socket: net.Socket,
   mode: ReceiveMode,
   onBytes: OnBytes,
-  bytesMax: () => number,
-): net.Socket {
-  const handle = mode === 'slab' ? (accepted as WithHandle)._handle : undefined
-  if (handle === undefined || handle === null) {
-    accepted.on('data', (chunk: Buffer) => onBytes(chunk, 0, chunk.length))
-    accepted.resume()
-    return accepted
-  }
-  // `onread` is only a constructor option, so wrap the accepted handle in a new socket.
-  const { buffer, callback } = onReadInto(onBytes)
-  const onread = { buffer: limited(buffer, bytesMax), callback }
-  const options = { handle, onread, allowHalfOpen: false }
-  const socket = new net.Socket(options as net.SocketConstructorOpts)
-  ;(accepted as WithHandle)._handle = null
-  accepted.destroy() // without a handle, this only updates the server's connection count
-  return socket
+  bytesMax: () => number = () => Infinity,
+): void {
+  const slab = nextSlab()
+  const onRead = (count: number): void => onBytes(slab, 0, count)
+  if (mode === 'events' || !readInto(socket, limited(slab, bytesMax), onRead))
+    socket.on('data', (chunk: Buffer) => onBytes(chunk, 0, chunk.length))
+  socket.resume()
 }
 
 /** Node calls the result before the first read and after each one. */

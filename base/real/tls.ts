@@ -8,7 +8,6 @@ import { messageOf, ServerIdentityError } from '../errors.ts'
 import type { CertificateDemand, ListenOptions } from '../network.ts'
 import { asTrustAnchors } from '../pem.ts'
 import { CertifiedClients } from './certified-clients.ts'
-import type { OnBytes } from './receive.ts'
 import type { TlsTrust } from './tls-trust.ts'
 
 /** Loading this module slows down the start of a command, which may not need it. */
@@ -244,7 +243,7 @@ export class TlsClient {
   }
 
   /** Returns a socket that is usable after 'secureConnect'. It may emit an error before that. */
-  connect(target: net.TcpNetConnectOpts, onBytes: OnBytes): tls.TLSSocket {
+  connect(target: net.TcpNetConnectOpts): tls.TLSSocket {
     const { authorities, checksHost, identity, options, accepted } = this.#trust
     const { host = '' } = target
     this.#context ??= nodeTls().createSecureContext({
@@ -254,7 +253,7 @@ export class TlsClient {
       ...(options?.secureProtocol === undefined && { minVersion: 'TLSv1.2' }),
       ...options,
     })
-    const socket = nodeTls().connect({
+    return nodeTls().connect({
       ...target,
       secureContext: this.#context,
       // SNI does not allow IP addresses.
@@ -263,8 +262,6 @@ export class TlsClient {
       ...options,
       ...(accepted && { checkServerIdentity: identityCheck(options, accepted) }),
     })
-    socket.on('data', (chunk: Buffer) => onBytes(chunk, 0, chunk.length))
-    return socket
   }
 }
 

@@ -53,6 +53,7 @@ class TlsNetwork implements Network {
 networkSuite('real, by TLS', () => ({
   network: new TlsNetwork(),
   host: '127.0.0.1',
+  reusesMemory: true,
   ...realDriver,
 }))
 

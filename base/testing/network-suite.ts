@@ -10,11 +10,14 @@ import {
 } from '../network.ts'
 import { SimRandom } from '../sim/random.ts'
 import type { Driver } from './driver.ts'
+import { SEED } from './test-run.ts'
 
 export interface NetworkUnderTest extends Driver {
   readonly network: Network
   /** A host that a listener can bind and be reached at. */
   readonly host: string
+  /** Each connection reads into the same memory every time. */
+  readonly reusesMemory?: true
 }
 
 const LARGE_BYTES = 3_000_000
@@ -22,6 +25,7 @@ const LARGE_BYTES = 3_000_000
 /** Records the events of one end of a connection. */
 class End implements ConnectionHandler {
   readonly chunks: Buffer[] = []
+  readonly slabs = new Set<ArrayBufferLike>()
   drains = 0
   closes = 0
   error: Error | undefined
@@ -32,7 +36,9 @@ class End implements ConnectionHandler {
     assert.equal(this.closes, 0, 'nothing after the end')
     const chunk = Buffer.from(slab.subarray(start, end))
     this.chunks.push(chunk)
+    this.slabs.add(slab.buffer)
     this.onChunk(chunk)
+    assert.ok(chunk.equals(slab.subarray(start, end)), 'the bytes are valid during the call')
   }
 
   onDrain(): void {
@@ -141,6 +147,33 @@ function bytesTests(deps: () => NetworkUnderTest, pair: MakePair): void {
     )
     assert.ok(server.received.equals(sent[0]!))
     assert.ok(client.received.equals(sent[1]!))
+    // This fails if Node has renamed the private fields that `readInto` needs.
+    if (deps().reusesMemory) assert.deepEqual([client.slabs.size, server.slabs.size], [1, 1])
+  })
+
+  it('keeps the streams apart if a receiver pauses, resumes and writes to any', async () => {
+    const random = new SimRandom(`network ${SEED}`)
+    const ends = [await pair(), await pair()].flatMap(({ client, server }) => [client, server])
+    const sent = ends.map((): Buffer[] => [])
+    let writesLeft = 200
+    const act = (): void => {
+      const at = random.below(ends.length)
+      const connection = ends[at]!.connection!
+      if (random.below(3) === 0) connection.pause()
+      else connection.resume()
+      if (writesLeft-- <= 0) return
+      const bytes = random.bytes(random.below(4) === 0 ? 0 : random.below(70_000))
+      sent[at]!.push(bytes)
+      connection.write([bytes])
+    }
+    for (const end of ends) end.onChunk = act
+    const expected = (at: number): Buffer => Buffer.concat(sent[at ^ 1]!)
+    await deps().until(() => {
+      act()
+      for (const { connection } of ends) connection!.resume()
+      return writesLeft <= 0 && ends.every((end, at) => end.receivedBytes === expected(at).length)
+    })
+    for (const [at, end] of ends.entries()) assert.ok(end.received.equals(expected(at)))
   })
 
   it('counts queued bytes under backpressure, and signals the drain', async () => {
