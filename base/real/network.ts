@@ -119,7 +119,7 @@ class RealConnection implements Connection {
 type Accept = (connection: Connection) => ConnectionHandler
 
 export interface RealNetworkOptions {
-  /** How accepted and TLS connections are read. 'events' is the fallback, and tests can force it. */
+  /** How accepted and TLS connections are read. Tests can force the fallback, 'events'. */
   readonly receives?: ReceiveMode
   /** Required for TLS listeners: one configuration for all, or one for each listener name. */
   readonly tls?: TlsListeners | Map<string, TlsListeners> | undefined

@@ -61,6 +61,8 @@ export function readInto(
   const first = nextBuffer()
   Object.assign(socket, { [buffer]: first, [callback]: onRead, [next]: nextBuffer })
   handle.useUserBuffer(first)
+  // Otherwise `resume` starts the first read in the next tick, which would undo a `pause`.
+  socket.read(0)
   return true
 }
 

@@ -84,8 +84,8 @@ export function networkSuite(name: string, start: () => NetworkUnderTest): void 
         await deps.until(() => client.closes === 1 && server.closes === 1)
       }
     })
-    const pair = async () => {
-      const made = await connectPair(deps)
+    const pair: MakePair = async (onOpen) => {
+      const made = await connectPair(deps, onOpen)
       opened.push(made)
       return made
     }
@@ -95,13 +95,14 @@ export function networkSuite(name: string, start: () => NetworkUnderTest): void 
   })
 }
 
-async function connectPair(deps: NetworkUnderTest): Promise<Pair> {
+async function connectPair(deps: NetworkUnderTest, onOpen?: OnOpen): Promise<Pair> {
   const { network, host } = deps
   const server = new End()
   const client = new End()
   const listener = await deps.complete(
     network.listen({ host, port: 0 }, (connection) => {
       server.connection = connection
+      onOpen?.(connection)
       return server
     }),
   )
@@ -109,6 +110,7 @@ async function connectPair(deps: NetworkUnderTest): Promise<Pair> {
   await deps.complete(
     network.connect({ host, port, timeoutMs: 1000 }, (connection) => {
       client.connection = connection
+      onOpen?.(connection)
       return client
     }),
   )
@@ -116,7 +118,8 @@ async function connectPair(deps: NetworkUnderTest): Promise<Pair> {
   return { client, server, listener }
 }
 
-type MakePair = () => Promise<Pair>
+type OnOpen = (connection: Connection) => void
+type MakePair = (onOpen?: OnOpen) => Promise<Pair>
 
 function bytesTests(deps: () => NetworkUnderTest, pair: MakePair): void {
   it('carries bytes both ways, in order', async () => {
@@ -207,6 +210,15 @@ function bytesTests(deps: () => NetworkUnderTest, pair: MakePair): void {
     assert.ok(server.received.equals(Buffer.concat(sent)))
     const steps = Math.ceil(server.receivedBytes / WRITE_STEP_BYTES)
     assert.ok(seen.size >= 4 && seen.size <= 2 * steps, `${seen.size} values`)
+  })
+
+  it('receives nothing on a connection that is paused as it opens', async () => {
+    const { client, server } = await pair((connection) => connection.pause())
+    for (const { connection } of [client, server]) connection!.write([Buffer.from('held')])
+    for (let count = 0; count < 5; count++) await deps().pause()
+    assert.deepEqual([client.text, server.text], ['', ''])
+    for (const { connection } of [client, server]) connection!.resume()
+    await deps().until(() => client.text === 'held' && server.text === 'held')
   })
 
   it('can pause while it receives', async () => {
