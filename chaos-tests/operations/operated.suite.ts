@@ -1,7 +1,7 @@
 /**
  * Risky operator actions on real nodes: changing the data directories of all nodes, deleting a
  * topic while a node is down, and losing most voters. The simulation covers more orderings in
- * chaos-tests/sim/scenarios/directories.slow.test.ts and recovery.slow.test.ts.
+ * chaos-tests/sim/scenarios/directories.slow.test.ts and recovery.suite.ts.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'

@@ -64,7 +64,10 @@ describe('cli/sql', () => {
     const child = spawn(process.execPath, [...flags, PROGRAM, ...words, ...shared], { env })
     const output = { out: '', err: '' }
     child.stdout.setEncoding('utf8').on('data', (text) => (output.out += text))
-    child.stderr.setEncoding('utf8').on('data', (text) => (output.err += text))
+    child.stderr.setEncoding('utf8').on('data', (text) => {
+      // A busy machine makes a read slow enough to report its progress.
+      output.err = (output.err + text).replace(/^reading .*% of .*\n/gm, '')
+    })
     return { child, output, done: once(child, 'close').then(([code]) => ({ code, ...output })) }
   }
   const start = (...words: string[]) => startWith([], ...words)

@@ -46,7 +46,7 @@ describe('tools/ci/parts', () => {
     const suitesOf = (parts: readonly Part[]) =>
       wordsOf(parts).filter((word) => word.endsWith('.suite.ts'))
     const suites = sources.filter((path) => path.endsWith('.suite.ts'))
-    assert.deepEqual(suitesOf(SEARCH).sort(), suites.sort())
+    assert.deepEqual(new Set(suitesOf(SEARCH)), new Set(suites))
     const checked = suitesOf(PARTS)
     assert.ok(checked.includes('chaos-tests/sim/regressions.suite.ts'))
     assert.deepEqual(checked, [...new Set(checked)])

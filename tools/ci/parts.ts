@@ -31,7 +31,7 @@ const CHECKED: readonly Definition[] = [
   {
     name: 'simulation',
     description: "The simulation's stored plans, scenarios and default seeds",
-    suites: /^chaos-tests\/sim\//,
+    suites: /^chaos-tests\/sim\/(?!share)/,
     commands: ['npm run chaos -- --from $SEED'],
   },
   {
@@ -76,7 +76,7 @@ const CHECKED: readonly Definition[] = [
   {
     name: 'queues',
     description: "Job queues, the client library and the schema registry's clients",
-    suites: /^(chaos-tests\/(queue|client)|tools\/compat)\//,
+    suites: /^(chaos-tests\/(queue|client|sim\/share)|tools\/compat)\//,
   },
   {
     name: 'alerts',
@@ -136,8 +136,8 @@ const SEARCHED: readonly Definition[] = [
       `${SIMULATE} --pace operated --seeds 40`,
       `${SIMULATE} --pace stored --seeds 30`,
       `${SIMULATE} --pace hour --seeds 6`,
-      'npm test -- --seed $SEED --seeds 100 chaos-tests/sim/scenarios/tier.slow.test.ts',
-      'npm test -- --seed $SEED --seeds 8 chaos-tests/sim/weeks',
+      'npm test -- --seed $SEED --seeds 100 chaos-tests/sim/scenarios/tier.suite.ts',
+      'npm test -- --seed $SEED --seeds 8 chaos-tests/sim/weeks/simulation.suite.ts',
     ],
   },
   {

@@ -29,7 +29,7 @@ const TOPIC = 'shown'
 const SENDS = 80
 /** These nodes do not use TLS, so they export no certificate metrics. */
 const OF_CERTIFICATES = 'odradek_certificate_'
-/** Exported only while a node has a finding; see chaos-tests/sim/scenarios/health.slow.test.ts. */
+/** Exported only while a node has a finding; see chaos-tests/sim/scenarios/health.suite.ts. */
 const OF_FINDINGS = 'odradek_health_finding_seconds gauge'
 /** Exported from a group's first sample until its first commit; see chaos-tests/drills. */
 const OF_NEW_GROUPS = 'odradek_group_uncommitted_records gauge'

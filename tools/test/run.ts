@@ -1,5 +1,5 @@
 /** `npm test`: selects a tier of the tests, or the named ones, and runs Mocha in parallel mode. */
-import { existsSync, mkdtempSync, rmSync, statSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { availableParallelism, loadavg, tmpdir } from 'node:os'
 import { join, relative, resolve } from 'node:path'
 import Mocha from 'mocha'
@@ -40,11 +40,15 @@ function testsOf(name: string): string[] {
 
 /**
  * Tests of real processes, which mostly wait, sort first (chaos-tests, cli), and CPU-bound tests
- * sort last. Taking files from both ends lets the two kinds run side by side.
+ * sort last. Taking files from both ends lets the two kinds run side by side. Tests that force
+ * garbage collections come first, because each file that a worker has loaded makes those slower.
  */
 function inRunningOrder(files: readonly string[]): string[] {
-  const rank = (path: string, at: number): number =>
-    ALLOCATION_TEST.test(path) ? -1 : Math.min(at, files.length - 1 - at)
+  const rank = (path: string, at: number): number => {
+    if (ALLOCATION_TEST.test(path)) return -2
+    if (readFileSync(path, 'utf8').includes('/retained-bytes.ts')) return -1
+    return Math.min(at, files.length - 1 - at)
+  }
   return files
     .map((path, at) => ({ path, rank: rank(path, at) }))
     .sort((a, b) => a.rank - b.rank)

@@ -2,7 +2,7 @@
 import { always, type Bug, never, rewrite, value } from '../mutations.ts'
 import { CORRUPTION, DIRECTORIES, DISKS } from './detectors.ts'
 
-const RECOVERY = 'chaos-tests/sim/scenarios/recovery.slow.test.ts'
+const RECOVERY = 'chaos-tests/sim/scenarios/recovery.suite.ts'
 const MODEL = 'kafka/metadata/controller/controller-model.test.ts'
 
 export const METADATA_BUGS: readonly Bug[] = [

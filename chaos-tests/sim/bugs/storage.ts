@@ -20,7 +20,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
     name: 'segments are deleted before a backup has copied them',
     file: 'storage/log/write/retention-policy.ts',
     mutation: value('[]'),
-    test: 'chaos-tests/sim/scenarios/backup-completeness.slow.test.ts',
+    test: 'chaos-tests/sim/scenarios/backup-completeness.suite.ts',
   },
   {
     id: 'sweep-backup-object',
