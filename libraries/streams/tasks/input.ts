@@ -123,6 +123,8 @@ export class Input implements TopicPartition {
   #validMs: EventMs = -1
   /** The moment by which the current record's time is in the future or not. */
   #presentMs: WallMs = NEVER
+  /** The timestamp of the first record that has moved the clock since the input was opened. */
+  #firstWrittenMs: number | undefined
   /** The records after the current one that have been examined for a jump. */
   readonly #witnesses: Witness[] = []
   #state: State = 'empty'
@@ -432,6 +434,7 @@ export class Input implements TopicPartition {
       const isIgnored = isDelayed || (hasFailed && validMs > ms)
       const timeMs = this.plan.hasOutliers && !isIgnored ? validMs : -1
       const isFuture = timeMs > ms && this.#wasFuture(timeMs, this.#presentMs)
+      if (timeMs === ms) this.#firstWrittenMs ??= this.record.writtenMs
       const aheadMs = isFuture ? this.aheadMs(timeMs, this.plan.jumpMs) : 0
       if (aheadMs > 0) this.#deps.onFuture(this, this.record.offset, aheadMs)
       this.#clock.pass(timeMs, ms, this.arrivedMs, isFuture ? this.#presentMs : undefined)
@@ -533,7 +536,8 @@ export class Input implements TopicPartition {
     const aheadMs = timestampMs - writtenMs
     if (aheadMs <= JUMP_MS || aheadMs > this.plan.maxAheadMs) return arrivedMs
     const clockMs = this.#clock.reachedMs
-    if (clockMs <= 0 || writtenMs < clockMs - JUMP_MS) return arrivedMs
+    const isConstant = writtenMs === this.#firstWrittenMs
+    if (isConstant || clockMs <= 0 || writtenMs < clockMs - JUMP_MS) return arrivedMs
     return arrivedMs - Math.max(0, this.#clock.punctualMsAt(arrivedMs) - writtenMs)
   }
 
