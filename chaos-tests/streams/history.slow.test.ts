@@ -25,7 +25,7 @@ const KNOWN: Record<string, History & { readonly stops: readonly Cause[] }> = {
     stops: [],
   },
   ...Object.fromEntries(
-    LOOKUPS.slice(1).map((lookup) => [
+    shortOrLong([], LOOKUPS.slice(1)).map((lookup) => [
       `finds the rows of a fast host with the lookup '${lookup}'`,
       { features: ['billing'], lookup, steps: [['write from a fast host']], stops: [] },
     ]),
