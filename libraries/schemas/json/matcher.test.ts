@@ -26,6 +26,18 @@ describe('libraries/schemas/json/matcher', () => {
       assert.equal(matcherOf(source)(`${'a'.repeat(200_000)}!`), false)
   })
 
+  it('takes an escape or a surrogate pair in a group for one character', () => {
+    for (const [atom, character] of Object.entries({
+      '\\x61': 'a',
+      '\\u00e9': 'é',
+      '\\ud83d\\ude00': '😀',
+      '😀': '😀',
+    })) {
+      assert.equal(matcherOf(`^(-${atom}+)*$`)(`-${character}`), true)
+      assert.equal(matcherOf(`^(${atom}.*)*$`)(`${character.repeat(28)}\n`), false)
+    }
+  })
+
   it('rejects a value, also under "not", if a pattern with a lookbehind takes too long', () => {
     const pattern = '^([A-Za-z]+ ?)+(?<!x)$'
     load({ pattern }).check(NAME.slice(0, -1))
@@ -34,6 +46,7 @@ describe('libraries/schemas/json/matcher', () => {
 
   it('agrees with JavaScript, whichever engine it chooses', async () => {
     const atoms = ['a', 'é', '😀', '.', '\\s', '\\S', '\\w', '\\d', '[^a]', '[(|]', '\\p{L}', '\\(']
+    atoms.push('\\x61', '\\u00e9', '\\ud83d\\ude00', '\\u{1F600}', '\\cJ')
     const quantifiers = fc.constantFrom('', '', '*', '+', '?', '{2}', '{1,3}', '+?')
     const { pattern } = fc.letrec<{ pattern: string }>((tie) => ({
       pattern: fc.oneof(

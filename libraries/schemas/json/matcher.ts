@@ -14,9 +14,13 @@ const STEPS_MAX = 1e7
 const TIMEOUT_MS = 1000
 const REPETITION = /(?:[*+?]|\{[\d,]+\})\??/
 const OPENING = /\((?:\?(?:<?[=!]|<[^>]+>|[\w-]*:))?/
-/** An escape, a character class, or one character. */
-const ATOM = /\\[pPu]\{[^}]*\}|\\.|\[(?:\\.|[^\\\]])*\]|./
-const TOKEN = new RegExp([REPETITION, OPENING, ATOM].map(({ source }) => source).join('|'), 'gsu')
+const LONG_ESCAPE = /\\(?:[pPu]\{[^}]*\}|u[dD][89abAB]..\\u[dD][c-fC-F]..|u.{4}|x..|c.)/
+/** A short escape, a character class, or one character. */
+const ATOM = /\\.|\[(?:\\.|[^\\\]])*\]|./
+const TOKEN = new RegExp(
+  [REPETITION, OPENING, LONG_ESCAPE, ATOM].map(({ source }) => source).join('|'),
+  'gsu',
+)
 const QUANTIFIERS: Readonly<Record<string, string>> = { '*': '{0,}', '+': '{1,}', '?': '{0,1}' }
 const QUANTIFIER = /^[*+?{]/
 const BACKREFERENCE = /^\\[1-9k]/
@@ -100,7 +104,8 @@ function isDelimited(body: readonly string[]): boolean {
     const token = body[at] ?? ''
     if (!LITERAL.test(token) || QUANTIFIER.test(token) || QUANTIFIER.test(body[at + 1] ?? ''))
       return false
-    return atoms.filter((atom) => new RegExp(atom, 'u').test(token.at(-1)!)).length === 1
+    const delimiter = [...token].at(-1)!
+    return atoms.filter((atom) => new RegExp(atom, 'u').test(delimiter)).length === 1
   })
 }
 
