@@ -23,6 +23,8 @@ async function read(file: string | Buffer, options: Partial<CsvOptions> = {}, si
 describe('cli/records/csv-lines', () => {
   it('takes no row of data for the header', async () => {
     const cells = ['7', '-1.5e3', '$12', '50%', '2026-01-02T03:04:05Z', '1/2/26', '5-Jan-2026']
+    cells.push('1/2/2026 10:00 AM', '2026-01-02 03:04:05 UTC', 'Fri 02 Jan 2026 03:04:05 GMT')
+    cells.push('January 5th 2026', 'Jan 5 2026 10:00AM', '2026年1月5日', '\u22125')
     for (const file of ['ann,paid\n', ...cells.map((cell) => `ann,${cell}\nbob,${cell}\n`)]) {
       const { rows, problem } = await read(file)
       assert.deepEqual(rows, [])
@@ -36,7 +38,16 @@ describe('cli/records/csv-lines', () => {
         assert.deepEqual([declared.rows.length, declared.problem], [all.length - 1, ''])
       }
     }
-    assert.equal((await read('id,2nd try,Q1 2026,may,ipv4\n1,2,3,4,5')).problem, '')
+    for (const name of 'id,2nd try,Q1 2026,may,ipv4,Decile 1,Marks 2,Novel 3,3T,1st'.split(','))
+      assert.equal((await read(`${name}\n1`)).problem, '', name)
+  })
+
+  it('blames no header for a row that does not fit --columns', async () => {
+    for (const columns of ['a', 'a,b,c', 'a,a', 'a;b']) {
+      const { problem } = await read('1,2\n', { columns })
+      assert.match(problem, /--columns/)
+      assert.doesNotMatch(problem, /header/)
+    }
   })
 
   it('reads the same rows whatever the delimiter, quoting, line ends and encoding', () => {

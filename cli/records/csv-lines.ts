@@ -33,11 +33,21 @@ const ABOVE_HEADER = 'remove any title or comments above the header'
 const DECLARE =
   'if it is, name the columns with --columns a,b,c; if it is the header, pass --header-row; ' +
   `otherwise ${ABOVE_HEADER}`
-/** A number, an amount, a time or a date in digits, and a date with the name of its month. */
-const DATA = [
-  /^[-+(]?\p{Sc}?\.?\d[\d\s.,:/'+TZ-]*(?:e[-+]?\d+)?[%)\p{Sc}]?$/iu,
-  /^(?:\d+[\s./-]+)?(?:jan|feb|ma[ry]|apr|ju[nl]|aug|sep|oct|nov|dec)\w*[\s,./-]+\d[\d\s,:/-]*$/i,
-]
+/** A number, an amount, or a date or time without its words. */
+const DIGITS = /^[-−+(]?\p{Sc}?\.?\d[\d\s.,:/'+-]*(?:e[-+]?\d+)?[%)\p{Sc}]?$/iu
+const MONTH = '(?:jan|feb|ma[ry]|apr|ju[nl]|aug|sep|oct|nov|dec)'
+const DATE_WORDS = new RegExp(
+  [
+    // Months and weekdays. Without a day before it, "Decile 1" must not pass for a month.
+    String.raw`(?<=\d[\s./-]+)${MONTH}\w*(?=\W+\d)`,
+    String.raw`\b${MONTH}(?:r?uary|ch|il|[eyt]|ust|t?ember|ober)?\b[.,-]?`,
+    String.raw`^(?:mon|tues?|wed(?:nes)?|thu(?:rs)?|fri|sat(?:ur)?|sun)(?:day)?\b,?`,
+    // AM, PM and time zones, and then the letters inside a date.
+    String.raw`(?<=:\d\d(?:\.\d+)?)(?:\s*[a-z]{1,4}\b){1,2}`,
+    String.raw`(?<=\d)(?:T(?=\d)|(?:st|nd|rd|th)(?=\W)|[年月日])|(?<=\d{4})Z$`,
+  ].join('|'),
+  'gi',
+)
 /** A title or a comment that is taken for the header shows within this many lines. */
 const TRIAL_LINES = 100
 const IDLE_MS = 1000
@@ -119,12 +129,12 @@ class RowConverter {
     const { columns, keyField, timestampField, notify } = this.#options
     const cells = header.map((cell) => cell.trim())
     this.#isDeclared ||= cells.some((cell) => cell === keyField || cell === timestampField)
-    const data = cells.find((cell) => DATA.some((form) => form.test(cell)))
+    const data = cells.find((cell) => DIGITS.test(cell.replace(DATE_WORDS, ' ').trim()))
     if (data !== undefined && !this.#isDeclared)
       throw new UserError(
         `the first row has ${JSON.stringify(data)}, so it may be data; ${DECLARE}`,
       )
-    const names = namesOf(columns?.split(',') ?? header)
+    const names = namesOf(columns?.split(',') ?? header, columns !== undefined)
     notify(`the columns are ${names.map((one) => JSON.stringify(one)).join(', ')}`)
     return names
   }
@@ -228,12 +238,13 @@ function delimiterIn(header: string): string {
   throw new UserError(`the header contains ${list}; choose one with --delimiter`)
 }
 
-function namesOf(cells: readonly string[]): string[] {
+function namesOf(cells: readonly string[], isOption: boolean): string[] {
   const names = cells.map((cell) => cell.trim().replace(LINE_END, '\n'))
   while (names.at(-1) === '') names.pop()
   const seen = new Set<string>()
   for (const name of names.filter(Boolean)) {
     if (seen.has(name)) {
+      if (isOption) throw new UserError(`--columns has ${JSON.stringify(name)} twice`)
       const problem = `the header has two columns ${JSON.stringify(name)}`
       throw new UserError(`${problem}; if the file has no header, pass --columns a,b,c`)
     }
@@ -257,6 +268,7 @@ function jsonWriter(names: readonly string[], first: readonly string[], options:
       const [cell, column] = [cells[at]!, columns[at]]
       if (column === undefined) {
         if (isBlank(cell)) continue
+        if (options.columns !== undefined) throw misfit(`column ${at + 1} has no name`)
         const advice = `name the column, ${ABOVE_HEADER}, or quote cells that contain the delimiter`
         throw new UserError(`column ${at + 1} has a value, but no name in the header; ${advice}`)
       }
@@ -268,8 +280,13 @@ function jsonWriter(names: readonly string[], first: readonly string[], options:
   }
 }
 
+const misfit = (problem: string) =>
+  new UserError(`${problem}; --columns needs one name for each column, separated by commas`)
+
 function checkRow(names: readonly string[], cells: readonly string[], options: CsvOptions): void {
   if (cells.length < names.length) {
+    if (options.columns !== undefined)
+      throw misfit(`the row has only ${cells.length} of ${names.length} columns`)
     const problem = `the row has only ${cells.length} of the header's ${names.length} columns`
     throw new UserError(`${problem}; complete it, or ${ABOVE_HEADER}`)
   }
