@@ -25,11 +25,13 @@ describe('libraries/client/admin/key-placement', () => {
     )
   })
 
-  it('never takes a few keys of the default partitioner for those of another', async () => {
+  it('keeps a few keys in their partitions, and prefers the default partitioner', async () => {
     await fc.assert(
-      fc.property(counts, fc.nat(5), fc.nat(3), fc.string(), (count, added, length, prefix) => {
-        const keys = placedBy('java', count, prefix, length)
-        assert.equal(partitionerOf(keys, count + added, added > 0), 'java')
+      fc.property(names, counts, fc.nat(3), fc.string(), (name, count, length, prefix) => {
+        const keys = placedBy(name, count, prefix, length)
+        const found = partitionerOf(keys, count, true)!
+        assert.deepEqual(placedBy(found, count, prefix, length), keys)
+        if (name === 'java') assert.equal(found, name)
       }),
     )
   })

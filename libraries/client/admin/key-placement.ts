@@ -2,6 +2,7 @@
  * Places a key as the keys of its topic are placed, for the commands and the HTTP API. Clients hash
  * keys differently, and a row or a tombstone replaces only the rows of its own partition.
  */
+import { textOf } from '../../../base/byte-text.ts'
 import { UserError } from '../../../base/errors.ts'
 import {
   LEADER_NOT_AVAILABLE,
@@ -87,8 +88,12 @@ export async function keyPlacementOf(
     return { ...DEFAULT, partitions: await partitionsWithKey(requests, topic, deletedKey) }
   if (isCompacted && isCopy && ranges.length === 0) throw undecided('it is empty')
   const sampled = ranges.slice(0, SAMPLE.partitionsMax)
-  const keys = await Promise.all(sampled.map((range) => newestKeys(requests, topic, range)))
-  const found = partitionerOf(keys.flat(), count, !isCompacted)
+  const keys = (await Promise.all(sampled.map((one) => newestKeys(requests, topic, one)))).flat()
+  // A tombstone is the remedy for a misplaced key, so deleted keys do not veto the others.
+  const live = keys.filter(({ isDeleted }) => !isDeleted)
+  const found =
+    partitionerOf(keys, count, !isCompacted) ??
+    (live.length > 0 ? partitionerOf(live, count, !isCompacted) : undefined)
   if (found !== undefined) return { partitioner: found }
   const error = undecided('no single partitioner has placed its keys')
   if (isCompacted) throw error
@@ -97,16 +102,19 @@ export async function keyPlacementOf(
 
 /**
  * Returns the first partitioner that explains all keys. Another one can fit a few keys by chance,
- * so the default is first. With `mayHaveGrown`, some keys may follow one earlier partition count.
+ * so the default is first. If none does and the topic `mayHaveGrown`, some keys may follow one
+ * earlier partition count.
  */
 export function partitionerOf(keys: readonly PlacedKey[], count: number, mayHaveGrown: boolean) {
+  const fits = (name: PartitionerName, { key, partition }: PlacedKey, count: number) =>
+    (PARTITIONERS[name](key, count) ?? partition) === partition
+  const exact = PARTITIONER_NAMES.find((name) => keys.every((one) => fits(name, one, count)))
+  if (exact !== undefined || !mayHaveGrown) return exact
   return PARTITIONER_NAMES.find((name) => {
-    const fits = ({ key, partition }: PlacedKey, count: number) =>
-      (PARTITIONERS[name](key, count) ?? partition) === partition
-    const others = keys.filter((one) => !fits(one, count))
-    for (let earlier = 1; mayHaveGrown && earlier < count; earlier++)
-      if (others.every((one) => fits(one, earlier))) return true
-    return others.length === 0
+    const others = keys.filter((one) => !fits(name, one, count))
+    for (let earlier = 1; earlier < count; earlier++)
+      if (others.every((one) => fits(name, one, earlier))) return true
+    return false
   })
 }
 
@@ -121,11 +129,10 @@ async function filledRanges(requests: AdminRequests, topic: string) {
 async function newestKeys(requests: AdminRequests, topic: string, range: PartitionOffsets) {
   const { partition } = range
   const earliest = Math.max(range.earliest, range.latest - SAMPLE.offsetsMax)
-  for await (const keys of keysIn(requests, topic, { ...range, earliest }, SAMPLE.bytes))
-    return keys
-      .take(SAMPLE.offsetsMax)
-      .map((key) => ({ key, partition }))
-      .toArray()
+  for await (const keys of keysIn(requests, topic, { ...range, earliest }, SAMPLE.bytes)) {
+    const byKey = keys.take(SAMPLE.offsetsMax).map((one) => [textOf(one.key), one] as const)
+    return Array.from(new Map(byKey).values(), (last) => ({ ...last, partition }))
+  }
   return []
 }
 
@@ -133,7 +140,7 @@ async function partitionsWithKey(requests: AdminRequests, topic: string, key: Ui
   const found: number[] = []
   for (const range of await lookUpRanges(requests, topic)) {
     for await (const keys of keysIn(requests, topic, range, SEARCH_BYTES)) {
-      if (!keys.some((one) => one.equals(key))) continue
+      if (!keys.some((one) => one.key.equals(key))) continue
       found.push(range.partition)
       break
     }
@@ -180,9 +187,10 @@ async function* keysIn(
   }
 }
 
-function* keysOf(reader: BatchReader): Generator<Buffer> {
+function* keysOf(reader: BatchReader) {
   while (reader.next()) {
     const { bytes, keyStart, keyLength } = reader
-    if (keyLength >= 0) yield bytes.subarray(keyStart, keyStart + keyLength)
+    if (keyLength < 0) continue
+    yield { key: bytes.subarray(keyStart, keyStart + keyLength), isDeleted: reader.valueLength < 0 }
   }
 }
