@@ -1,9 +1,13 @@
 import assert from 'node:assert/strict'
 import { crc32 } from 'node:zlib'
+import { realClock } from '../../base/real/clock.ts'
 import { PARTITIONERS } from '../../libraries/client/partitioner.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import type { NewRecord } from '../api/records.ts'
+import { UserCluster } from '../cluster/user-cluster.ts'
 import { type ApiCluster, startApiCluster } from '../testing/api-cluster.ts'
+import { contextOf } from '../testing/api-context.ts'
+import { produceHandler } from './produce.ts'
 
 const COUNT = 5
 const KEYS = Array.from({ length: 12 }, (_, at) => `key${at}`)
@@ -37,6 +41,24 @@ describe('http/records/produce: the partition of a key', () => {
     })
   }
 
+  it('is not searched for after the caller has left, or beyond a time limit', async () => {
+    await fill('large', 'compact')
+    let elapsedMs = 0
+    const clock = { ...realClock, monotonicMs: () => (elapsedMs += 3000) }
+    const deps = { node: cluster.nodes[0]!.node, clock, throttles: new Map() }
+    const user = { principal: 'User:ANONYMOUS', host: '127.0.0.1' }
+    const context = contextOf(new UserCluster(deps, user), true)
+    const remove = (declared = {}) => {
+      const record = { key: text('key0'), value: null, ...declared }
+      return produceHandler({ topic: 'large', record, dryRun: true }, context, undefined!)
+    }
+    await assert.rejects(remove(), { status: 400, message: /partitioner/ })
+    assert.equal((await remove({ partitioner: 'librdkafka' })).partition, crc32('key0') % COUNT)
+    const [searching, reason] = [remove(), new Error('disconnected')]
+    context.abort(reason)
+    await assert.rejects(searching, reason)
+  })
+
   it('must be declared for a compacted topic whose keys disagree', async () => {
     await fill('mixed', 'compact')
     const [value, own] = [text('row'), crc32('key0') % COUNT]
@@ -51,5 +73,7 @@ describe('http/records/produce: the partition of a key', () => {
     assert.deepEqual(partitions.sort(), [own, (own + 1) % COUNT].sort())
     const absent = await produce('mixed', 'absent', { value: null })
     assert.deepEqual([absent.isApplied, absent.partition], [false, null])
+    // The misplaced key has been deleted.
+    assert.equal((await produce('mixed', 'key0', { value })).partition, own)
   })
 })

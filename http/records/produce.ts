@@ -7,6 +7,7 @@ import { isInternalTopic } from '../../base/wire/topic-names.ts'
 import { produce } from '../../kafka/api/00-produce.ts'
 import { leaderOf, type TopicImage } from '../../kafka/metadata/image/image.ts'
 import { keyPlacementOf } from '../../libraries/client/admin/key-placement.ts'
+import type { AdminRequests } from '../../libraries/client/admin/requests.ts'
 import { PARTITIONERS } from '../../libraries/client/partitioner.ts'
 import { type Part, unframe } from '../../libraries/schemas/framing.ts'
 import { RestClient } from '../../libraries/schemas/rest-client.ts'
@@ -29,6 +30,9 @@ import {
 import type { ApiContext } from '../server/handlers.ts'
 
 const ACKS_ALL = -1
+const DECLARE = 'choose the partitioner of its producers, or a partition'
+/** The console waits 25 s for a response. */
+const SEARCH_MS_MAX = 20_000
 /** A longer value is not worth showing as a command. */
 const COMMAND_LENGTH_MAX = 4096
 
@@ -87,7 +91,7 @@ export async function produceHandler(
       return { key: header.name, value: bytesOf(header.value, `record.headers[${at}].value`) }
     }),
   }
-  const { partitions: chosen, isFree, warning } = await placed(cluster, topic, record, content)
+  const { partitions: chosen, isFree, warning } = await placed(context, topic, record, content)
   const partitions = isFree && plan ? [plan.partition] : chosen
   const [partition] = partitions
   if (plan && plan.partition !== partition)
@@ -147,23 +151,24 @@ function checkAcceptable(cluster: UserCluster, topic: string, content: RecordCon
 
 /** A record that `isFree`, such as one without a key, may go to any partition with a leader. */
 async function placed(
-  cluster: UserCluster,
+  context: ApiContext,
   topic: TopicImage,
   record: NewRecord,
   { key, value }: RecordContent,
 ): Promise<{ partitions: readonly number[]; isFree?: true; warning?: string | undefined }> {
+  const { cluster } = context
   if (record.partition !== undefined) {
     if (record.partitioner === undefined) return { partitions: [record.partition] }
     throw invalidRequest('`partition` and `partitioner` cannot be used together')
   }
   if (key !== null) {
     const { partitioner, partitions, warning } = await keyPlacementOf(
-      adminRequests(cluster),
+      searchRequests(context, topic.name),
       topic.name,
       {
         partitioner: record.partitioner,
         deletedKey: value === null ? key : undefined,
-        advice: 'choose the partitioner of its producers, or a partition',
+        advice: DECLARE,
       },
     ).catch(asConflict('UNKNOWN_PARTITIONER'))
     if (partitions !== undefined) return { partitions }
@@ -172,6 +177,21 @@ async function placed(
   }
   const online = topic.partitions.filter((one) => leaderOf(cluster.image, one) >= 0)
   return { partitions: [online[cluster.clock.nowMs() % online.length]?.index ?? 0], isFree: true }
+}
+
+/** The search for a key can read a whole topic, so it ends with its caller, or at a time limit. */
+function searchRequests({ cluster, signal }: ApiContext, topic: string): AdminRequests {
+  const requests = adminRequests(cluster)
+  const deadlineMs = cluster.clock.monotonicMs() + SEARCH_MS_MAX
+  return {
+    ...requests,
+    async send(request) {
+      signal.throwIfAborted()
+      if (cluster.clock.monotonicMs() <= deadlineMs) return requests.send(request)
+      const problem = `Topic ${topic} cannot be searched for the key in ${SEARCH_MS_MAX / 1000} s`
+      throw invalidRequest(`${problem}; ${DECLARE}`)
+    },
+  }
 }
 
 /** Decodes strictly, because `Buffer.from` skips or replaces whatever it cannot convert. */

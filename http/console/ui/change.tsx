@@ -61,8 +61,8 @@ function useChange<N extends ChangeRoute>(props: ChangeDialogProps<N>) {
   const key = JSON.stringify([route, request])
   const [outcome, setOutcome] = useState<Outcome | undefined>(undefined)
   const isOpen = useRef(true)
-  const send = (fields: object): Promise<Pick<Outcome, 'result' | 'error'>> =>
-    call(route, { ...(request as object), ...fields } as RequestOf<N>).then(
+  const send = (fields: object, signal?: AbortSignal): Promise<Pick<Outcome, 'result' | 'error'>> =>
+    call(route, { ...(request as object), ...fields } as RequestOf<N>, signal).then(
       (result) => ({ result: result as Result }),
       (error: unknown) => ({ error: requestErrorOf(error) }),
     )
@@ -74,13 +74,13 @@ function useChange<N extends ChangeRoute>(props: ChangeDialogProps<N>) {
   )
   /** Returns a function that cancels the preview. */
   const previewAfter = (delayMs: number) => {
-    let isWanted = true
+    const unwanted = new AbortController()
     const timer = setTimeout(async () => {
-      const next = await send({ dryRun: true })
-      if (isWanted) setOutcome({ key, ...next, stage: 'previewed' })
+      const next = await send({ dryRun: true }, unwanted.signal)
+      if (!unwanted.signal.aborted) setOutcome({ key, ...next, stage: 'previewed' })
     }, delayMs)
     return () => {
-      isWanted = false
+      unwanted.abort()
       clearTimeout(timer)
     }
   }
