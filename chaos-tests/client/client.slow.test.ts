@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
-import { connect, json } from '../../libraries/client/client.ts'
+import { connect, json, string, topic } from '../../libraries/client/client.ts'
 import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { accessOf, clusterOf } from '../../libraries/client/options/access.ts'
 import { queue } from '../../libraries/queue/queue.ts'
@@ -70,7 +70,27 @@ describe('odradek/client', () => {
     await assert.rejects(async () => jobs.add({ tags: new Set(['a']) }), /the Set in tags/)
     await jobs.add(job)
     await eventually('it has run', () => seen.length > 0)
-    assert.deepEqual(seen, [{ ...job, size: BigInt(String(job.size)) }])
+    assert.deepEqual(seen, [job])
+  })
+
+  it('keeps the digits of a decimal that consumers, workers and replays copy', async () => {
+    await using f = await fixture(brokers())
+    const row = '{"n":1234567.123456789012345678}'
+    const raw = () => topic(f.another().name, { value: string })
+    const [input, output] = [raw(), raw()]
+    const parsed = ({ name }: { name: string }) => topic(name, { value: json<object>() })
+    const jobs = queue(f.another().name, json<object>(), f.client)
+    const pass = (job: object) => f.client.send(parsed(output), { value: { ...job } })
+    await jobs.work({ attempts: 1 }, async (job) => {
+      await pass(job)
+      throw new Error('failed')
+    })
+    await f.client.send(input, { value: row })
+    await f.client.consume(parsed(input), { group: f.group }, ({ value }) => jobs.add({ ...value }))
+    await eventually('it has failed', async () => (await jobs.deadLetters()).length === 1)
+    await jobs.replay({ handler: pass })
+    const values = (await f.readAll(output)).map(({ value }) => value)
+    assert.deepEqual(values, [row, row])
   })
 
   it('rejects options for an admin method that takes none', async () => {

@@ -6,7 +6,7 @@ import { realClock } from '../../base/real/clock.ts'
 import { shortOrLong } from '../../base/testing/test-run.ts'
 import { csvLinesOf } from '../../cli/records/csv-lines.ts'
 import { fieldReader } from '../../cli/records/record-fields.ts'
-import { Attempt } from '../../libraries/client/consume/attempt.ts'
+import { handling } from '../../libraries/client/consume/handled-value.ts'
 import { senderOf } from '../../libraries/client/produce/sender.ts'
 import { ByteWriter } from '../../libraries/schemas/bytes.ts'
 import { parseSchema } from '../../libraries/schemas/formats.ts'
@@ -54,14 +54,13 @@ const inApp =
   }
 
 const inConsumer: Path = (text) => {
-  const attempt = new Attempt(1)
-  attempt.input = input!.value.decode(Buffer.from(text))
+  const row = input!.value.decode(Buffer.from(text))
   return new Promise((resolve) => {
     const send = senderOf(realClock, undefined, (_, records) => {
       resolve(`${records[0]!.value}`)
       return new Promise(() => {})
     })
-    attempt.run(() => send(out!, { key: 'k', value: copy(attempt.input as Row) }))
+    handling(row, () => send(out!, { key: 'k', value: copy(row) }))
   })
 }
 
@@ -120,6 +119,12 @@ const PATHS: Record<string, Path> = {
       .to(out!),
   ),
   each: inApp((t) => t.each('pass', input!, {}, (row, c) => c.send(out!, c.key, copy(row)))),
+  'the state of a handler': inApp((t) =>
+    t.each('keep', input!, { state: json<Row>() }, (row, c) => {
+      c.state.set(copy(row))
+      c.send(out!, c.key, c.state.get()!)
+    }),
+  ),
   'a table': inApp((t) => t.table('rows', rows!).map('copies', copy).updates().to(out!)),
   'a lookup': inApp((t) =>
     t

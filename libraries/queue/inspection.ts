@@ -148,6 +148,7 @@ export class Inspection {
   replay<T>(options: ReplayOptions<Handler<T>>, codec?: Codec<T>): Promise<ReplayResult> {
     return replayDeadLetters(this.#cluster, this.#source.queue, options, {
       decode: (record) => decodeJob(codec!, record),
+      payloadOf: (job) => job,
       contextOf: (record) => ({
         partition: record.partition,
         offset: record.offset,

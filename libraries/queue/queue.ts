@@ -12,6 +12,7 @@ import { realRandom } from '../../base/real/random.ts'
 import { CANCEL, UNSCHEDULE } from '../../base/wire/messages/1000-queue-jobs.ts'
 import type { ReplayOptions, ReplayResult } from '../client/admin/types.ts'
 import type { Cluster } from '../client/cluster.ts'
+import { withHandledDigits } from '../client/consume/handled-value.ts'
 import { deliveryTimedOut } from '../client/errors.ts'
 import { KeepAlive } from '../client/keep-alive/keep-alive.ts'
 import { type Access, accessOf, clusterOf, startUp } from '../client/options/access.ts'
@@ -19,7 +20,7 @@ import { type Host, hostOf } from '../client/options/host.ts'
 import { interruptibly } from '../client/options/signals.ts'
 import { type Parent, parentOf } from '../client/parent.ts'
 import type { ProducerRecord } from '../client/producer.ts'
-import type { Codec } from '../client/topics/codec.ts'
+import { type Codec, jobCodecOf } from '../client/topics/codec.ts'
 import { checkTopicName } from '../client/topics/topic.ts'
 import type { Client } from '../client/types.ts'
 import { Adder } from './adder.ts'
@@ -125,7 +126,7 @@ class TopicQueue<T> implements Queue<T> {
 
   constructor(name: string, codec: Codec<T>, options: QueueOptions | ClientQueueOptions) {
     this.name = name
-    this.#codec = codec
+    this.#codec = jobCodecOf(codec)
     this.#partitions = options.partitions ?? -1
     if ('client' in options) {
       const parent: Parent | undefined = parentOf(options.client)
@@ -142,7 +143,7 @@ class TopicQueue<T> implements Queue<T> {
 
   async add(job: T, options: AddOptions = {}): Promise<AddedJob> {
     const terms = termsOf(options, realClock.nowMs())
-    const records = [recordOf(this.#codec.encode(job), options)]
+    const records = [recordOf(this.#codec.encode(withHandledDigits(job)), options)]
     const { adder } = await this.#connected()
     const send = async (sent: readonly ProducerRecord[]) => [await adder.add(sent[0]!, terms)]
     return (await (this.#host.tracer?.send(this.name, records, send) ?? send(records)))[0]!
@@ -156,7 +157,7 @@ class TopicQueue<T> implements Queue<T> {
   async schedule(name: string, options: ScheduleOptions, job: T): Promise<void> {
     idOf('the name of a schedule', name)
     const timing = timingOf(options)
-    const record = recordOf(this.#codec.encode(job), options)
+    const record = recordOf(this.#codec.encode(withHandledDigits(job)), options)
     const jobId = options.id === undefined ? undefined : idOf('the ID of a job', options.id)
     await (await this.#connected()).adder.schedule(name, timing, record, jobId)
   }

@@ -11,6 +11,7 @@ import type { Random } from '../../base/random.ts'
 import { RepeatedLine } from '../../base/repeated-line.ts'
 import { Slices } from '../../base/slices.ts'
 import { UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
+import { handling } from '../client/consume/handled-value.ts'
 import { hasCode, ProcessingError } from '../client/errors.ts'
 import type { KeepAlive } from '../client/keep-alive/keep-alive.ts'
 import type { Log } from '../client/observe/log.ts'
@@ -346,7 +347,7 @@ export class QueueWorker<T> {
       const observer = { clock: cluster.clock, clientId: cluster.options.clientId, group, tracer }
       const ownMs = Number(headerOf(record, TIMEOUT_HEADER))
       const timeoutMs = ownMs > 0 ? Math.min(ownMs, INT_MAX) : this.#plan.timeoutMs
-      const run = () => handler(job, context)
+      const run = () => handling(job, () => handler(job, context))
       const timed = () => this.#within(timeoutMs!, context, run)
       await observed(observer, record, [record], timeoutMs === undefined ? run : timed)
       return context.isInterrupted ? GIVEN_BACK : { isCompleted: true, outcome: 'accept', job }

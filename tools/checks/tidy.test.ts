@@ -125,6 +125,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['libraries/streams/run/process.ts', '*', 'the host name and the cache directory'],
   ['libraries/client/options/signals.ts', '*', 'handles process signals'],
   ['libraries/client/consume/attempt.ts', 'node:async_hooks', 'finds the running attempt: no I/O'],
+  ['libraries/client/consume/handled-value.ts', 'node:async_hooks', 'finds a value: no I/O'],
   [
     'libraries/client/produce/transactions.ts',
     'node:async_hooks',

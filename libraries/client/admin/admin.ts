@@ -123,7 +123,11 @@ export function adminOf(cluster: Cluster, random: Random): Admin {
     replayDeadLetters: async (queue: TopicName, options: ReplayOptions<AnyHandler> = {}) => {
       if (options?.handler !== undefined) expectTopic('replayDeadLetters() with a handler', queue)
       const decode = (record: ConsumedRecord) => decoded(record, queue as Topic<unknown, unknown>)
-      return replayDeadLetters(cluster, nameOf(queue), options, { decode, contextOf: () => ({}) })
+      return replayDeadLetters(cluster, nameOf(queue), options, {
+        decode,
+        payloadOf: ({ value }) => value,
+        contextOf: () => ({}),
+      })
     },
   })
 }

@@ -7,6 +7,7 @@ import { MESSAGE_TOO_LARGE, TOPIC_AUTHORIZATION_FAILED } from '../../../base/wir
 import type { ReplayProgress } from '../../../base/wire/queue/replay-progress.ts'
 import { SHARE_TOPICS } from '../../../base/wire/queue/share-topics.ts'
 import type { Cluster } from '../cluster.ts'
+import { handling } from '../consume/handled-value.ts'
 import { hasCode, ProcessingError } from '../errors.ts'
 import { type ConsumedRecord, Fetcher } from '../fetcher.ts'
 import { between, callback, checkFlags, text } from '../options/values.ts'
@@ -69,6 +70,8 @@ interface Replay {
 /** How a library turns a record into the arguments of its handlers. */
 interface HandlerInput<T, C> {
   decode(record: ConsumedRecord): T
+  /** Returns the record's value, or the job. */
+  payloadOf(decoded: T): unknown
   contextOf(record: ConsumedRecord): C
 }
 
@@ -515,7 +518,9 @@ export async function replayDeadLetters<T, C>(
     const decoded = await decodeFailed(() => input.decode(record))
     if ('error' in decoded) return () => Promise.reject(decoded.error)
     const { signal } = new AbortController()
-    return async () => handler!(decoded.value, { ...input.contextOf(record), attempt: 1, signal })
+    const { value } = decoded
+    const call = () => handler!(value, { ...input.contextOf(record), attempt: 1, signal })
+    return async () => handling(input.payloadOf(value), call)
   }
   const replayed = await (handler ? letters?.handle(replay, prepare) : letters?.replay(replay))
   const { held, unverified, duplicate: duplicates, ...others } = counts

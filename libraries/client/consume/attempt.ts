@@ -20,8 +20,6 @@ export function ofAttempt<T>(clock: Clock, call: Promise<T>): Promise<T> {
 
 export class Attempt implements HandlerContext {
   readonly attempt: number
-  /** The value of the record, unless the handler takes a batch. */
-  input: unknown
   /** The commit of a transaction that has the offsets of this attempt's records. */
   commit: Promise<void> | undefined
   /** Set by the dispatcher when the handler has returned or thrown, or its promise has settled. */

@@ -19,6 +19,7 @@ import type { Batch, Consumer } from '../types.ts'
 import type { Attempt } from './attempt.ts'
 import type { Claim } from './claim.ts'
 import { Dispatcher, type DispatcherOptions } from './dispatcher.ts'
+import { handling } from './handled-value.ts'
 import { placesOf } from './listener.ts'
 import { type ConsumeArguments, type ConsumePlan, planOf } from './plan.ts'
 import { Subscription } from './subscription.ts'
@@ -144,8 +145,7 @@ function handlerOf(plan: ConsumePlan, subscription: Subscription): DispatcherOpt
   if (plan.batchRecords === undefined)
     return (items, _, context) => {
       const { record } = items[0]!
-      context.input = record?.value
-      return handler(record, context)
+      return handling(record?.value, () => handler(record, context))
     }
   return (items, claim, context) => {
     const records = items.map(({ record }) => record)

@@ -3,12 +3,12 @@
 import type { Clock } from '../../../base/clock.ts'
 import { UserError } from '../../../base/errors.ts'
 import { checkOptionNames, type OptionNames } from '../../../base/option-names.ts'
-import { ofAttempt, runningAttempt } from '../consume/attempt.ts'
+import { ofAttempt } from '../consume/attempt.ts'
+import { withHandledDigits } from '../consume/handled-value.ts'
 import type { Tracer } from '../observe/tracing.ts'
 import { between } from '../options/values.ts'
 import type { Delivered, ProducerRecord as Encoded } from '../producer.ts'
 import { bytesOfView } from '../topics/codec.ts'
-import { inheritDigits } from '../topics/decimals.ts'
 import { expectTopic, type Topic } from '../topics/topic.ts'
 import type { ProducerRecord, Sender } from '../types.ts'
 
@@ -71,8 +71,7 @@ function encode(topic: Topic<unknown, unknown>, record: AnyRecord, nowMs: number
   }
   return {
     key: key === null ? null : encoded(topic.key!, key),
-    value:
-      value === null ? null : encoded(topic.value, inheritDigits(value, runningAttempt()?.input)),
+    value: value === null ? null : encoded(topic.value, withHandledDigits(value)),
     headers: headers === undefined ? NO_HEADERS : headersOf(headers),
     partition: partition === undefined ? undefined : between('partition', partition, 0),
     timestampMs: between('timestampMs', timestampMs, 0, Number.MAX_SAFE_INTEGER),

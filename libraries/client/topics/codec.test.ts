@@ -79,6 +79,13 @@ describe('libraries/client/topics/codec', () => {
     assert.throws(() => codec.decode(Buffer.from('{"at":9007199254740993,"id":9007199254740993}')))
   })
 
+  it('returns a large number to a union that expects a number', () => {
+    const event = v.union([v.object({ at: v.array(v.number()) }), v.object({ name: v.string() })])
+    const codec = json(v.object({ event, id: v.bigint() }))
+    const value = { event: { at: [1.8e18, 2 ** 60] }, id: 1234567890123456800n }
+    assert.deepEqual(codec.decode(Buffer.from(codec.encode(value))), value)
+  })
+
   it('finds a long decimal at any position', () => {
     for (const decimal of ['9.007199254740993', '-900719925474099.3', '0.100000000000000005E+3'])
       for (let length = 0; length < 40; length++) {

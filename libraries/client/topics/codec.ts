@@ -3,6 +3,7 @@
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import { UserError } from '../../../base/errors.ts'
 import {
+  JOB,
   type JsonForm,
   KEPT,
   KEY,
@@ -163,6 +164,7 @@ export function decodeText<T>(codec: Codec<T>, text: string): T {
 const NOT_ASCII = /[\u0080-\uffff]/
 const decodeString = (bytes: Buffer): string => UTF8.decode(bytes)
 const encodeJson = (value: unknown): Buffer => Buffer.from(printExactJson(value, VALUE))
+const encodeJob = (value: unknown): Buffer => Buffer.from(printExactJson(value, JOB))
 const encodeKey = (value: unknown): Buffer => Buffer.from(printExactJson(value, KEY))
 const encodeKept = (value: unknown): Buffer => Buffer.from(printExactJson(value, KEPT))
 const encodeStored = (value: unknown): Buffer => Buffer.from(printExactJson(value, STORED))
@@ -264,6 +266,13 @@ export function keyCodecOf<T>(codec: Codec<T>): Codec<T> {
   if (codec.encode === encodeJson) return { ...codec, encode: encodeKey }
   const validate = validators.get(codec)
   return validate === undefined ? codec : { ...codec, encode: checkedEncoder(KEY, validate) }
+}
+
+/** Returns the variant of a codec for jobs, which keeps a large number from becoming a bigint. */
+export function jobCodecOf<T>(codec: Codec<T>): Codec<T> {
+  if (codec.encode === encodeJson) return { ...codec, encode: encodeJob }
+  const validate = validators.get(codec)
+  return validate === undefined ? codec : { ...codec, encode: checkedEncoder(JOB, validate) }
 }
 
 /** Returns the variant of a codec for the values in stores and repartition topics. */

@@ -102,6 +102,9 @@ let isActive = false
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null
 const isDigitOrPoint = (code: number): boolean => code <= 0x39 && (code >= 0x30 || code === 0x2e)
 
+/** Whether this process has decoded any long decimal. */
+export const mayHaveDigits = (): boolean => isActive
+
 /** Associates a new value with the JSON from which it was parsed, and returns it. */
 export function withDigits<T>(value: T, text: string): T {
   if (!isObject(value) || longDecimalsIn(text, 1).length === 0) return value

@@ -17,8 +17,10 @@ export interface JsonForm {
   readonly hasExponents: boolean
 }
 
-/** The values of topics and the jobs of queues. */
+/** The values of topics, whose readers in other languages expect the digits of an integer. */
 export const VALUE: JsonForm = { isInternal: false, hasExponents: false }
+/** The jobs of queues, which return to the program that has added them. */
+export const JOB: JsonForm = { isInternal: false, hasExponents: true }
 /** Keys. Equal numbers are one key in one partition, so a decimal does not keep its digits. */
 export const KEY: JsonForm = { isInternal: false, hasExponents: false }
 /** A topic's values in stores and repartition topics, which can hold the topic's own bytes. */

@@ -40,7 +40,7 @@ export function validatorOf<T>(schema: unknown): (value: unknown) => T {
   return (value) => {
     let result = validate(value)
     const root = { value }
-    if (result.issues?.filter((issue) => toNumber(root, issue)).length)
+    if (result.issues?.filter((issue) => toNumbers(root, ['value', ...keysOf(issue)])).length)
       result = validate(root.value)
     if (result.issues === undefined) return inheritDigits(result.value, value)
     const shown = result.issues.slice(0, ISSUES_SHOWN).map(describe)
@@ -54,17 +54,19 @@ const keysOf = ({ path = [] }: Issue): string[] =>
   Array.from(path, (step) => String(typeof step === 'object' ? step.key : step))
 
 /**
- * A large number is written as digits, and therefore read as a bigint. This turns a rejected one
- * back into a number if that has the same digits, and returns whether it has.
+ * A large number is written as digits, and therefore read as a bigint. This turns those in a
+ * rejected part back into numbers that have the same digits, and returns whether it has found any.
+ * The part is a whole object if no branch of a union accepts it.
  */
-function toNumber(root: { value: unknown }, issue: Issue): boolean {
-  const keys = ['value', ...keysOf(issue)]
-  const name = keys.pop()!
-  type Holder = Record<string, unknown> | undefined
-  const holder = keys.reduce<Holder>((outer, key) => outer?.[key] as Holder, root)
-  const found = holder?.[name]
+function toNumbers(parent: object, [name, ...rest]: readonly string[]): boolean {
+  const holder = parent as Record<string, unknown>
+  const found = Object.hasOwn(holder, name!) ? holder[name!] : undefined
+  if (typeof found === 'object' && found !== null) {
+    if (rest.length > 0) return toNumbers(found, rest)
+    return Object.keys(found).filter((key) => toNumbers(found, [key])).length > 0
+  }
   if (typeof found !== 'bigint' || String(Number(found)) !== String(found)) return false
-  holder![name] = Number(found)
+  holder[name!] = Number(found)
   return true
 }
 

@@ -83,7 +83,7 @@ export class Attempt {
         return unrounded(this.#handler.rounded, state, this.value)
       },
       set: (value) => {
-        const bytes = this.#codec().encode(value)
+        const bytes = this.#codec().encode(inheritDigits(value, this.value))
         this.#handler.checkState(this.#id, bytes)
         this.change = bytes
       },
