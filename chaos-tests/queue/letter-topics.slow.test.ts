@@ -82,6 +82,15 @@ describe('the default dead-letter topic', () => {
     const denials = nodes.nodes[0]!.log().filter((line) => line.includes('access_denied'))
     assert.deepEqual(denials, [])
     await fail('narrow', 'dlq.narrow')
+    // A start that fails leaves no `dlq.wide` behind, which the next one would have to keep.
+    const wide = (['create', 'read', 'write'] as const).map((operation) => {
+      return { ...grant('topic', '*', 'literal'), operation }
+    })
+    await root.admin.createAcls(wide)
+    await assert.rejects(fail('wide', 'wide.dlq'), /DescribeConfigs on .* wide\.dlq/)
+    await root.admin.createAcls([grant('topic', 'wide', 'prefixed')])
+    await fail('wide', 'wide.dlq')
+    await root.admin.deleteAcls(wide)
     await root.admin.alterConfigs(
       { broker: 1 },
       { 'errors.deadletterqueue.topic.name.prefix': 'dlq.' },

@@ -31,7 +31,7 @@ import {
   writeQueueSettings,
 } from '../client/admin/queue-settings.ts'
 import { declareTopic } from '../client/admin/queues.ts'
-import { remoteRequests } from '../client/admin/requests.ts'
+import { once, remoteRequests } from '../client/admin/requests.ts'
 import {
   type Configs,
   createTopic,
@@ -460,12 +460,22 @@ export async function prepareDeadLetters(
 ): Promise<void> {
   const name = plan.deadLetter!
   const optIn = { [TAKES_DEAD_LETTERS]: 'true' }
+  const resource = { topic: name }
+  const ifDenied = (text: string) => (cause: unknown) => {
+    throw hasCode(cause, DENIED) ? new UserError(text, 1, { code: 'unauthorized', cause }) : cause
+  }
+  const exists = await topicExists(cluster, name).catch(() => true)
+  if (hasDeadLetters && !exists) {
+    // A topic that the worker creates and cannot use would decide the name at its next start.
+    await configs
+      .readConfigs(once(remoteRequests(cluster)), resource)
+      .catch((error: unknown) => hasCode(error, DENIED) && ifDenied(lettersAclOf(plan))(error))
+  }
   const settings = {
     'cleanup.policy': 'delete',
     // Only a broker that writes dead letters keeps them until they are replayed or discarded.
     ...(hasDeadLetters ? optIn : { 'retention.ms': '-1', 'retention.bytes': '-1' }),
-    ...(!(await topicExists(cluster, name).catch(() => true)) &&
-      (await roomFor(cluster, plan.topic))),
+    ...(!exists && (await roomFor(cluster, plan.topic))),
   }
   await prepareTopic(cluster, name, -1, settings, lettersAclOf(plan))
   if (!hasDeadLetters) {
@@ -479,10 +489,6 @@ export async function prepareDeadLetters(
     throw new UserError(`the worker needs the ACL Write on its dead-letter topic ${name}`, 1, {
       code: 'unauthorized',
     })
-  }
-  const resource = { topic: name }
-  const ifDenied = (text: string) => (cause: unknown) => {
-    throw hasCode(cause, DENIED) ? new UserError(text, 1, { code: 'unauthorized', cause }) : cause
   }
   const found = await readConfigs(cluster, resource).catch(ifDenied(lettersAclOf(plan)))
   if (found.get('cleanup.policy')?.value?.includes('compact')) {
