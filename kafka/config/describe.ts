@@ -10,7 +10,7 @@ import { BROKER_SETTINGS, brokerSynonyms } from './broker-settings.ts'
 import { CLIENT_METRICS_SETTINGS } from './client-metrics-settings.ts'
 import { type Setting, TYPE_CODES } from './definition.ts'
 import { GROUP_SETTINGS } from './group-settings.ts'
-import { nodeSecurity } from './node-security.ts'
+import { administratorsOf, nodeSecurity } from './node-security.ts'
 import { brokerSetting, type Settings, SOURCE } from './settings.ts'
 import { effectiveValue, ignoresDefaultPolicy } from './topic-log-config.ts'
 import { TOPIC_SETTINGS } from './topic-settings.ts'
@@ -157,12 +157,20 @@ export function describeBroker(
     }
     const isHidden = setting.isInternal || setting.isDynamicOnly
     if (isHidden && !settings.isSet(setting.name)) continue
-    const value =
-      setting.name === REGISTRY_URL ? registryUrlOf(settings) : settings.raw(setting.name)
+    const value = DERIVED.get(setting.name)?.(settings) ?? settings.raw(setting.name)
     rows.push(row(setting, value, all, readOnly))
   }
   return [...rows, ...unknownOfBroker(settings, names, isDefault)]
 }
+
+/** The settings whose default follows from other settings, which a client may be unable to read. */
+const DERIVED = new Map([
+  [REGISTRY_URL, registryUrlOf],
+  [
+    'super.users',
+    (settings) => settings.text('super.users') || administratorsOf(settings).join(';'),
+  ],
+])
 
 /** A client replaces the wildcard with the host by which it knows the broker. */
 function registryUrlOf(settings: Settings): string {

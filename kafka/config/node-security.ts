@@ -120,7 +120,7 @@ function clientsOf(settings: Settings): Clients {
 const startsUnrestricted = (settings: Settings): boolean =>
   hasAuthorizer(settings) && settings.boolean(ALLOW_EVERYONE)
 
-function administratorsOf(settings: Settings): string[] {
+export function administratorsOf(settings: Settings): string[] {
   const named = superUsersIn(settings)
   if (named.length > 0 || startsUnrestricted(settings)) return named
   const users = firstUsersOf(settings)
