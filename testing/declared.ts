@@ -43,7 +43,8 @@ export function declared(path: string, options: TestClusterOptions): Declared {
       const requests = adminRequests(new UserCluster({ node, clock, throttles: new Map() }, user))
       try {
         const plan = planOf(file, await readState(requests, file), { self: undefined })
-        await execute(requests, plan, createUser)
+        // A test may give a password to a user that has a certificate in production.
+        await execute(requests, { ...plan, removedPasswords: [] }, createUser)
       } catch (cause) {
         throw failure(cause)
       }

@@ -12,6 +12,7 @@ import { type Client, connect, json, string, topic } from '../../libraries/clien
 import { queue } from '../../libraries/queue/queue.ts'
 import { app } from '../../libraries/streams/app.ts'
 import { startCluster, type TestCluster } from '../../testing/cluster.ts'
+import { prepareServer } from '../../tools/rig/processes.ts'
 
 const PAGE = join(import.meta.dirname, '../../docs/operate/cluster-file.md')
 const FILE = /```yaml\n([^`]+)```/.exec(readFileSync(PAGE, 'utf8'))![1]!
@@ -27,8 +28,9 @@ describe('operations/apply', function () {
 
   const odradek = (line: string) =>
     new Promise<{ code: number; out: string; err: string }>((resolve) => {
-      const words = [PROGRAM, ...line.split(' '), '--command-config', 'admin.properties']
-      execFile(process.execPath, words, { cwd }, (error, out, err) =>
+      const words = [PROGRAM, ...line.split(' ')]
+      const env = { ...process.env, ODRADEK_COMMAND_CONFIG: 'admin.properties' }
+      execFile(process.execPath, words, { cwd, env }, (error, out, err) =>
         resolve({ code: Number(error?.code ?? 0), out, err }),
       )
     })
@@ -182,6 +184,45 @@ describe('operations/apply', function () {
     }
     const { code, out } = await apply(FILE.replace('roles: [analysts]', 'roles: []'), '--yes')
     assert.deepEqual([code, out], [0, '- User:ann: allow all on user Role:analysts\n'])
+  })
+
+  it('gives a topic its own retention before it shortens that of the cluster', async () => {
+    const text = FILE.replace('30d', '29d').replace('compact }', 'compact, retention.ms: -1 }')
+    const known = cluster.nodes[0]!.log().length
+    assert.equal((await apply(text, '--yes --allow-deletion')).code, 0)
+    const lines = cluster.nodes[0]!.log().slice(known)
+    const changes = lines.filter((line) => line.includes('audit.change_requested'))
+    assert.match(changes[0]!, /shop\.totals/)
+    assert.match(changes[1]!, /log\.retention\.ms/)
+  })
+
+  it('protects the administrators, hidden topics and passwords of a second cluster', async () => {
+    const users = ['admin', 'other'].map((name) => `SCRAM-SHA-512=[name=${name},password=a]`)
+    const server = await prepareServer({ peer: 'odradek' })
+    const { kafka, controller } = server.ports
+    server.options.properties = {
+      listeners: `SASL_PLAINTEXT://127.0.0.1:${kafka},CONTROLLER://127.0.0.1:${controller}`,
+      'advertised.listeners': `SASL_PLAINTEXT://127.0.0.1:${kafka}`,
+      'listener.security.protocol.map': 'SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT',
+      'inter.broker.listener.name': 'SASL_PLAINTEXT',
+      'sasl.enabled.mechanisms': 'SCRAM-SHA-512',
+      'sasl.first.users': users.join(),
+    }
+    try {
+      await server.start()
+      const there = `-b 127.0.0.1:${kafka} --yes`
+      const before = readFileSync(as('ann').configFile, 'utf8')
+      const text = `topics: { t: {} }
+users: { ann: { grants: [{ allow: [all], resource: cluster }] } }`
+      assert.match((await apply(text, there)).err, /another cluster.*--dir/)
+      assert.equal(readFileSync(as('ann').configFile, 'utf8'), before)
+      const pruned = await apply(text, `${there} --prune --dir second`)
+      assert.deepEqual([pruned.code, pruned.out.match(/^-.*/gm)], [0, null], pruned.err)
+      const asAnn = `${there} --command-config second/ann/client.properties`
+      assert.match((await apply('settings: { log.retention.ms: 1h }', asAnn)).err, /--allow-del/)
+    } finally {
+      await server.remove()
+    }
   })
 
   it('changes a setting of the cluster, and empties a topic', async () => {

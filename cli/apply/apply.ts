@@ -21,7 +21,7 @@ import { ask } from '../confirm.ts'
 import { type Format, isText, print, printResult, printStatus, yamlOf } from '../output.ts'
 import { onFile } from '../private-files.ts'
 import { deletionsOf, otherLines, planLines } from './plan-text.ts'
-import { clientFileOf, issuePassword, librdkafkaSettings } from './user-files.ts'
+import { clientFileOf, expectReplaceable, issuePassword, librdkafkaSettings } from './user-files.ts'
 
 interface ApplyOptions extends SharedOptions {
   readonly dryRun?: boolean
@@ -33,6 +33,9 @@ interface ApplyOptions extends SharedOptions {
   readonly librdkafka?: string
 }
 
+const LISTENER_WARNING =
+  'warning: this command does not use SASL, so set bootstrap.servers and security.protocol in ' +
+  "each new user's file to those of a listener that does"
 const POLL_MS = 100
 const OF_A_FILE = ['dryRun', 'yes', 'prune', 'allowDeletion']
 
@@ -82,7 +85,7 @@ export function readClusterFile(path: string): ClusterFile {
   return parseClusterFile(decodeText(bytes, path), path)
 }
 
-/** Without a `format`, it prints no plan, and nothing on standard output. */
+/** Without a `format`, as for `odradek dev`, it prints nothing on standard output. */
 export async function apply(
   cluster: Cluster,
   format: Format | undefined,
@@ -100,7 +103,7 @@ export async function apply(
   }
   const { state, plan } = await look()
   await validate(requests, plan)
-  const deletions = await deletionsOf(cluster, plan, state)
+  const deletions = await deletionsOf(cluster, plan, state, self)
   const count = changeCount(plan)
   const [changes, others] = [planLines(plan), otherLines(plan)]
   if (format !== undefined) {
@@ -109,17 +112,28 @@ export async function apply(
     for (const line of others) printStatus(`not in the file: ${line}`)
   }
   for (const line of deletions) printStatus(`warning: ${line}`)
-  if (state.acls === undefined && plan.newUsers.length > 0) printStatus(OPEN_WARNING)
+  if (plan.newUsers.length > 0 && state.acls === undefined) printStatus(OPEN_WARNING)
+  if (plan.newUsers.length > 0 && login === undefined) printStatus(LISTENER_WARNING)
   if (count === 0) return printStatus('the cluster matches the file')
   if (options.dryRun === true) {
     throw new UserError(`the file would make ${counted(count, 'change')}`, EXIT.drifted)
+  }
+  const { clusterId } = await cluster.metadata([])
+  // The passwords of a development cluster go when it is created anew.
+  if (format !== undefined) {
+    for (const user of plan.newUsers) expectReplaceable(options.dir, user, clusterId)
   }
   if (deletions.length > 0) {
     await ask('delete these records?', options.allowDeletion === true, '--allow-deletion')
   }
   await ask(`make ${counted(count, 'change')}?`, options.yes === true)
   await execute(requests, plan, (user) => {
-    const password = issuePassword(options.dir, user, bootstrap, options.commandConfig)
+    const password = issuePassword(
+      options.dir,
+      user,
+      { bootstrap, clusterId },
+      options.commandConfig,
+    )
     printStatus(`the password of ${user} is in ${clientFileOf(options.dir, user)}`)
     return setPassword(requests, realRandom, user, password)
   })

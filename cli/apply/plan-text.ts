@@ -1,10 +1,10 @@
 /** Describes a plan, and what it would delete. */
-import { type Acl, aclWords, WILDCARD } from '../../base/security/acls.ts'
-import type { Changes, Plan } from '../../kafka/cluster-file/plan.ts'
+import { type Acl, ANONYMOUS, aclWords, WILDCARD } from '../../base/security/acls.ts'
+import { type Changes, type Plan, superUsersIn } from '../../kafka/cluster-file/plan.ts'
 import type { ClusterState } from '../../kafka/cluster-file/state.ts'
 import { JOB_SWITCHES } from '../../kafka/config/topic-log-config.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
-import { clusterDeletionBy, deletionBy } from '../commands/topics/deletion-preview.ts'
+import { clusterDeletionBy, deletionsBy } from '../commands/topics/deletion-preview.ts'
 
 function changesText(changes: Readonly<Record<string, string | number | null>>): string {
   return Object.entries(changes)
@@ -42,6 +42,7 @@ export function planLines(plan: Plan): string[] {
     ...plan.newUsers.map((name) => `+ user ${name}`),
     ...aclLines(plan.newAcls).map((line) => `+ ${line}`),
     ...aclLines(plan.removedAcls).map((line) => `- ${line}`),
+    ...plan.removedPasswords.map((name) => `- password of user ${name}`),
     ...plan.removedUsers.map((name) => `- user ${name}`),
   ]
 }
@@ -55,10 +56,18 @@ export async function deletionsOf(
   cluster: Cluster,
   plan: Plan,
   state: ClusterState,
+  self: string | undefined,
 ): Promise<string[]> {
-  const found = state.hasTopics ? clusterDeletionBy(state.brokerSettings, plan.settings) : []
+  // ACLs can hide topics from anyone but a super user.
+  const superUsers = superUsersIn(state)
+  const seesAll =
+    superUsers.has(self === undefined ? ANONYMOUS : `User:${self}`) ||
+    (cluster.options.login === undefined && [...superUsers].join() === '')
+  const isEmpty = seesAll && !state.hasTopics
+  const found = isEmpty ? [] : clusterDeletionBy(state.brokerSettings, plan.settings)
+  const deletions = await deletionsBy(cluster, plan.alteredTopics)
   for (const { name, settings } of plan.alteredTopics) {
-    const deletion = await deletionBy(cluster, name, settings)
+    const deletion = deletions.get(name)
     if (deletion !== undefined) found.push(`topic ${name}: ${deletion}`)
     found.push(...endedSwitches(name, settings, state))
   }

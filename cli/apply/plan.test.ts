@@ -37,6 +37,9 @@ describe('cli/apply: the file and its plan', () => {
       ['users:\n  a:\n    grants:\n      - produce: t\n        group: g', /line 5: .*group/],
       ['users:\n  a:\n    grants:\n      - { allow: [read], resource: topic }', /line 4: .*name/],
       ['users:\n  a: [\n', /line [23]/],
+      ['topics:\n  a: *b', /line 2: .*anchor/],
+      ['topics:\n  __consumer_offsets: {}', /line 2: .*manages/],
+      ['roles:\n  a:\n    grants: [{ allow: [all], resource: cluster, name: x }]', /line 3: /],
       ['', /line 1: the file is empty/],
     ] as const) {
       assert.throws(() => parse(text), expected, text)
@@ -65,6 +68,10 @@ describe('cli/apply: the file and its plan', () => {
     assert.deepEqual(names({ work: 'a.*' }), ['prefixed a.', 'prefixed dlq.a.'])
     assert.deepEqual(names({ stream: 'a' }), ['prefixed a-', 'literal a'])
     assert.deepEqual(names({ read: '*' }), ['literal *'])
+    const denial = { deny: ['read'], resource: 'topic', name: 'a.*' } as const
+    assert.deepEqual(names(denial), ['prefixed a.'])
+    assert.deepEqual(names({ ...denial, pattern: 'prefixed' }), ['prefixed a.'])
+    assert.deepEqual(names({ ...denial, pattern: 'literal' }), ['literal a.*'])
   })
 
   it('exports any cluster as a file that changes nothing', async () => {
@@ -117,6 +124,27 @@ describe('cli/apply: the file and its plan', () => {
     assert.deepEqual([owned.removedAcls, owned.removedUsers], [acls.slice(0, 2), []])
     const pruned = plan('users: { ann: {} }', state, 'me', true)
     assert.deepEqual([pruned.removedAcls, pruned.removedUsers], [acls, ['bob']])
+  })
+
+  it('deletes the password of a user that the file gives none, except an administrator', () => {
+    const text = 'users: { ann: &none { password: false }, bob: *none, root: *none, me: *none }'
+    const { removedPasswords } = plan(text, { users: new Set(['ann', 'root', 'me']) }, 'me')
+    assert.deepEqual(removedPasswords, ['ann'])
+  })
+
+  it('leaves its user what the next run needs, if the advice of its error is followed', () => {
+    const grants: Grant[] = [{ allow: ['all'], resource: 'cluster' }, { read: '*' }]
+    const state = { acls: grants.flatMap((grant) => aclsOfGrant('User:me', grant)) }
+    const given: string[] = []
+    const attempt = () =>
+      plan(`topics: { t: {} }\nusers: { me: { grants: [${given}] } }`, state, 'me')
+    for (const lost of ['alter on the cluster', 'describeConfigs on the cluster', 'on topic t']) {
+      assert.throws(attempt, ({ message }: Error) => {
+        given.push(/\{ allow.*\}/.exec(message)![0])
+        return message.includes(lost)
+      })
+    }
+    attempt()
   })
 
   it('cannot lock out whoever may be running it', () => {

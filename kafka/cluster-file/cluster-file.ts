@@ -66,7 +66,7 @@ const PLAIN_GRANT = {
       allow: OPERATION_LIST,
       deny: OPERATION_LIST,
       resource: { enum: Object.keys(RESOURCES) },
-      name: { ...NAME, description: 'Required for every resource but the cluster.' },
+      name: { ...NAME, description: 'Not for the cluster. A name that ends in * is a prefix.' },
       pattern: { enum: Object.keys(PATTERNS) },
       host: NAME,
     },

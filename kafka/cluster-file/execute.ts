@@ -5,6 +5,7 @@ import { alterQuotas } from '../../libraries/client/admin/quotas.ts'
 import type { AdminRequests } from '../../libraries/client/admin/requests.ts'
 import { createManyTopics, growTopic } from '../../libraries/client/admin/topics.ts'
 import { deleteUser } from '../../libraries/client/admin/users.ts'
+import { topicSetting } from '../config/topic-log-config.ts'
 import type { Plan } from './plan.ts'
 
 const TOPICS_PER_REQUEST = 100
@@ -38,6 +39,20 @@ async function alter(requests: AdminRequests, plan: Plan, validateOnly: boolean)
   }
 }
 
+/**
+ * Gives each topic its new values if one of them replaces a default that the plan changes.
+ * Otherwise, the topic would have that default meanwhile, which can delete its records.
+ */
+async function shield(requests: AdminRequests, { alteredTopics, settings }: Plan): Promise<void> {
+  const isChanged = ([name]: [string, unknown]) =>
+    topicSetting(name)?.synonyms.some((one) => Object.hasOwn(settings, one.name))
+  const changes = alteredTopics.flatMap(({ name: topic, settings: own }) => {
+    const values = Object.entries(own).filter(([, value]) => value !== null)
+    return values.some(isChanged) ? [[{ topic }, Object.fromEntries(values)] as const] : []
+  })
+  for (const chunk of chunksOf(changes, TOPICS_PER_REQUEST)) await alterManyConfigs(requests, chunk)
+}
+
 export const validate = (requests: AdminRequests, plan: Plan): Promise<void> =>
   alter(requests, plan, true)
 
@@ -50,6 +65,7 @@ export async function execute(
   plan: Plan,
   createUser: (user: string) => Promise<void>,
 ): Promise<void> {
+  await shield(requests, plan)
   await alter(requests, plan, false)
   for (const user of plan.newUsers) await createUser(user)
   // A denial comes first, so that no allowance ever applies without it.
@@ -59,5 +75,6 @@ export async function execute(
     (one, other) => other.permissionType - one.permissionType,
   )
   for (const chunk of chunksOf(removed, ACLS_PER_REQUEST)) await removeAcls(requests, chunk)
-  for (const user of plan.removedUsers) await deleteUser(requests, user)
+  for (const user of [...plan.removedPasswords, ...plan.removedUsers])
+    await deleteUser(requests, user)
 }

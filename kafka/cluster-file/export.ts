@@ -3,7 +3,7 @@ import { type Acl, aclKey, aclWords, WILDCARD } from '../../base/security/acls.t
 import { ROLE } from '../../base/security/authorizer.ts'
 import { QUEUE_ENABLE } from '../config/topic-log-config.ts'
 import type { ClusterFile, TopicEntry, UserEntry } from './cluster-file.ts'
-import { membership, type PlainGrant } from './grants.ts'
+import { isPrefix, membership, type PlainGrant } from './grants.ts'
 import type { ClusterState } from './state.ts'
 
 const USER = 'User:'
@@ -60,8 +60,8 @@ function grantsOf(acls: readonly Acl[]): PlainGrant[] {
     return {
       [permission]: group.map(({ operation }) => operation).sort(),
       resource,
-      ...(resource !== 'cluster' && { name }),
-      ...(pattern !== 'literal' && { pattern }),
+      ...(resource !== 'cluster' && { name: pattern === 'prefixed' ? name + WILDCARD : name }),
+      ...(pattern === 'literal' && isPrefix(name) && { pattern }),
       ...(host !== WILDCARD && { host }),
     } as PlainGrant
   })

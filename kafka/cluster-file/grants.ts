@@ -124,21 +124,20 @@ export function aclsOfGrant(principal: string, grant: Grant): Acl[] {
       const name = value.endsWith(WILDCARD)
         ? template.slice(0, template.indexOf(word)) + value
         : template.replace(word, () => value)
-      const isPrefix = name !== WILDCARD && name.endsWith(WILDCARD)
-      const pattern = isPrefix
-        ? ({ name: name.slice(0, -1), pattern: 'prefixed' } as const)
-        : { name }
-      return aclsOfPlain(principal, { resource, allow, ...pattern })
+      return aclsOfPlain(principal, { resource, allow, name })
     })
   })
 }
 
+export const isPrefix = (name: string): boolean => name !== WILDCARD && name.endsWith(WILDCARD)
+
 function aclsOfPlain(principal: string, grant: PlainGrant): Acl[] {
-  const { resource, name = CLUSTER_NAME, pattern = 'literal', host = WILDCARD } = grant
+  const { resource, name = CLUSTER_NAME, host = WILDCARD } = grant
+  const { pattern = isPrefix(name) ? 'prefixed' : 'literal' } = grant
   return (['allow', 'deny'] as const).flatMap((permission) =>
     (grant[permission] ?? []).map((operation) => ({
       resourceType: RESOURCES[resource],
-      resourceName: name,
+      resourceName: pattern === 'prefixed' && isPrefix(name) ? name.slice(0, -1) : name,
       patternType: PATTERNS[pattern],
       principal,
       host,
@@ -149,5 +148,6 @@ function aclsOfPlain(principal: string, grant: PlainGrant): Acl[] {
 }
 
 export function membership(principal: string, role: string): Acl {
-  return aclsOfPlain(principal, { resource: 'user', name: ROLE + role, allow: ['all'] })[0]!
+  const name = ROLE + role
+  return aclsOfPlain(principal, { resource: 'user', name, pattern: 'literal', allow: ['all'] })[0]!
 }

@@ -2,8 +2,8 @@
 import type * as Yaml from 'yaml'
 import { UserError } from '../../base/errors.ts'
 import { ownRequire } from '../../base/real/modules.ts'
-import { isAclHost } from '../../base/security/acls.ts'
-import { topicNameFault } from '../../base/wire/topic-names.ts'
+import { CLUSTER_NAME, isAclHost } from '../../base/security/acls.ts'
+import { isInternalTopic, topicNameFault } from '../../base/wire/topic-names.ts'
 import { plainValue } from '../../libraries/client/options/setting-units.ts'
 import { JsonSchema } from '../../libraries/schemas/json/load.ts'
 import type { Step } from '../../libraries/schemas/json/validate.ts'
@@ -28,8 +28,16 @@ export function parseClusterFile(text: string, source: string): ClusterFile {
     throw new UserError(`${source}, line ${line}: ${problem}`, EXIT_USAGE)
   }
   for (const { pos, message } of document.errors) failAt(pos[0], message)
+  const anchors = new Set<string | undefined>()
   yaml.visit(document, {
-    Map(_, { items }) {
+    Value(_, { anchor }) {
+      anchors.add(anchor)
+    },
+    Alias(_, { source: name, range }) {
+      if (!anchors.has(name)) failAt(range![0], `*${name} has no anchor; put a name in quotes`)
+    },
+    Map(_, { items, anchor }) {
+      anchors.add(anchor)
       const seen = new Set<string>()
       for (const key of items.map((item) => item.key as Yaml.Scalar)) {
         if (seen.has(String(key))) failAt(key.range![0], `${key} occurs twice`)
@@ -68,15 +76,19 @@ function checkNames(file: ClusterFile, fail: Fail): void {
     for (const name of Object.keys(file[section] ?? {})) {
       const fault = topicNameFault(name)
       if (fault !== undefined) fail([section, name], fault)
+      if (isInternalTopic(name)) fail([section, name], 'the cluster manages this topic itself')
       if (section === 'queues' && Object.hasOwn(file.topics ?? {}, name))
         fail([section, name], 'it is also listed under topics')
     }
   }
   for (const section of ['users', 'roles'] as const) {
     for (const [name, { grants = [] }] of Object.entries(file[section] ?? {})) {
-      for (const [at, { host }] of (grants as readonly Partial<PlainGrant>[]).entries()) {
-        if (host === undefined || isAclHost(host)) continue
-        fail([section, name, 'grants', at, 'host'], 'a host must be * or one IP address')
+      for (const [at, grant] of (grants as readonly Partial<PlainGrant>[]).entries()) {
+        const path = [section, name, 'grants', at]
+        if (grant.host !== undefined && !isAclHost(grant.host))
+          fail([...path, 'host'], 'a host must be * or one IP address')
+        if (grant.resource === 'cluster' && (grant.name ?? CLUSTER_NAME) !== CLUSTER_NAME)
+          fail([...path, 'name'], 'the resource cluster takes no name')
       }
     }
   }

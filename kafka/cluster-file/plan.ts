@@ -7,7 +7,9 @@ import {
   CLUSTER_NAME,
   EVERYONE,
   OPERATIONS,
+  type Operation,
   RESOURCES,
+  type Resource,
 } from '../../base/security/acls.ts'
 import { Authorizer, ROLE } from '../../base/security/authorizer.ts'
 import type { QuotaChanges, QuotaEntity } from '../../libraries/client/admin/types.ts'
@@ -29,6 +31,8 @@ export interface Plan {
   readonly quotas: readonly { readonly entity: QuotaEntity; readonly limits: QuotaChanges }[]
   readonly removedAcls: readonly Acl[]
   readonly removedUsers: readonly string[]
+  /** The users that stay in the file, with `password: false`. */
+  readonly removedPasswords: readonly string[]
   /** What the cluster has beyond the file, and keeps. */
   readonly others: { readonly users: readonly string[]; readonly acls: readonly Acl[] }
 }
@@ -166,22 +170,29 @@ function accessPlanOf(file: ClusterFile, state: ClusterState, { prune, self }: P
     users: otherUsers.filter((it) => !isPruned(it)),
     acls: surplus.filter((it) => !isRemoved(it)),
   }
-  expectNoLockout(state, [...wanted.values(), ...others.acls], self)
+  expectNoLockout(file, state, [...wanted.values(), ...others.acls], self)
   return {
     newUsers: Object.keys(users).filter((name) => needsPassword(name) && !state.users.has(name)),
     newAcls,
     removedAcls,
     removedUsers: otherUsers.filter(isPruned),
+    removedPasswords: Object.keys(users).filter((name) => {
+      return users[name]!.password === false && state.users.has(name) && !isAdministrator(name)
+    }),
     others,
   }
 }
 
-function superUsersIn({ brokerSettings }: ClusterState): Set<string> {
+export function superUsersIn({ brokerSettings }: ClusterState): Set<string> {
   return new Set((brokerSettings.get('super.users') ?? '').split(';').map((one) => one.trim()))
 }
 
-/** Whoever has Alter on the cluster can grant everything else again. */
+/**
+ * The user must keep what the next run needs. If its name is unknown, any principal may be its own,
+ * so each keeps Alter on the cluster, with which it can grant everything else again.
+ */
 function expectNoLockout(
+  { topics, queues }: ClusterFile,
   state: ClusterState,
   after: readonly Acl[],
   self: string | undefined,
@@ -191,20 +202,40 @@ function expectNoLockout(
   const [was, will] = [before, after].map((acls) => {
     const authorizer = new Authorizer({ superUsers: superUsersIn(state), allowsWithoutAcl })
     for (const acl of acls) authorizer.add(acl)
-    return (principal: string, host: string) =>
-      authorizer.allows({ principal, host }, OPERATIONS.alter, RESOURCES.cluster, CLUSTER_NAME)
+    return authorizer
   })
   const all = [...before, ...after]
-  const named = all.map(({ principal }) => principal).filter((one) => one.startsWith(USER))
-  // Without the user's name, any principal may be that of this command.
-  const principals = new Set(self === undefined ? [ANONYMOUS, ...named] : [USER + self])
   const hosts = [...new Set(['', ...all.map(({ host }) => host)])]
-  for (const principal of principals) {
-    if (hosts.every((host) => !was!(principal, host) || will!(principal, host))) continue
+  const loses = (principal: string, operation: Operation, resource: Resource, name: string) =>
+    hosts.some((host) => {
+      const need = [{ principal, host }, OPERATIONS[operation], RESOURCES[resource], name] as const
+      return was!.allows(...need) && !will!.allows(...need)
+    })
+  if (self === undefined) {
+    const named = all.map(({ principal }) => principal).filter((one) => one.startsWith(USER))
+    const principals = [...new Set([ANONYMOUS, ...named])]
+    const loser = principals.find((one) => loses(one, 'alter', 'cluster', CLUSTER_NAME))
+    if (loser === undefined) return
     throw new UserError(
-      `${principal} would lose Alter on the cluster, which could lock this command out. Grant it ` +
-        'in the file with { allow: [alter], resource: cluster }, or run the command with the ' +
-        'password of another administrator',
+      `${loser} would lose Alter on the cluster, and this command cannot tell whether it runs as ` +
+        'that user. If it does not, revoke that with `odradek acl` or `odradek role` first',
     )
   }
+  const needs: (readonly [Operation, Resource, string])[] = [
+    ['alter', 'cluster', CLUSTER_NAME],
+    ['describeConfigs', 'cluster', CLUSTER_NAME],
+    ...Object.keys({ ...topics, ...queues }).map(
+      (name) => ['describeConfigs', 'topic', name] as const,
+    ),
+  ]
+  const lost = needs.find((need) => loses(USER + self, ...need))
+  if (lost === undefined) return
+  const [operation, resource, name] = lost
+  const [target, field] =
+    resource === 'topic' ? [`topic ${name}`, ", name: '*'"] : ['the cluster', '']
+  throw new UserError(
+    `${USER}${self} would lose ${operation} on ${target}, which would lock this command out. ` +
+      `Grant it in the file with { allow: [${operation}], resource: ${resource}${field} }, ` +
+      'or run the command with the password of another administrator',
+  )
 }

@@ -18,7 +18,7 @@ export interface ClusterState {
   /** The effective settings of one broker. */
   readonly brokerSettings: ReadonlyMap<string, string | null>
   readonly topics: ReadonlyMap<string, Required<TopicEntry>>
-  /** Whether the cluster has any topic, whether or not `topics` has it. */
+  /** Whether the user can see any topic, whether or not `topics` has it. */
   readonly hasTopics: boolean
   /** Undefined if the cluster enforces none. */
   readonly acls: readonly Acl[] | undefined

@@ -3,7 +3,7 @@ import { createTopic } from '../../../libraries/client/admin/setup.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { startCluster } from '../../../testing/cluster.ts'
 import { withCluster } from '../../client/session.ts'
-import { deletionBy } from './deletion-preview.ts'
+import { deletionsBy } from './deletion-preview.ts'
 
 describe('cli/commands/topics/deletion-preview', () => {
   it('counts what a new or an inherited limit would delete', async () => {
@@ -17,7 +17,9 @@ describe('cli/commands/topics/deletion-preview', () => {
       })
       await new Producer(cluster).send('t', records)
       const preview = async (name: string, value: string | null) =>
-        (await deletionBy(cluster, 't', { [name]: value }, 30_000)) ?? ''
+        (await deletionsBy(cluster, [{ name: 't', settings: { [name]: value } }], 30_000)).get(
+          't',
+        ) ?? ''
       assert.match(await preview('retention.ms', '86400000'), / 3 records/)
       assert.match(await preview('retention.ms', null), / 2 records/)
       assert.match(await preview('retention.bytes', '1'), /\d bytes/)

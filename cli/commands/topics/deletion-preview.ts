@@ -10,9 +10,12 @@ import { Cluster } from '../../../libraries/client/cluster.ts'
 import { isExpected } from '../../traffic/traffic.ts'
 
 type Changes = Readonly<Record<string, string | null>>
+type Usage = ReturnType<typeof diskUsage>
 
 /** Retention is often lowered during an outage, which must not hold up the change for long. */
 const TIMEOUT_MS = 3000
+const CONCURRENCY = 8
+const UNKNOWN = { expiredOffsets: null, excessBytes: null, startsCompaction: false }
 const UNITS_MS: Readonly<Record<string, number>> = {
   'log.retention.hours': 3_600_000,
   'log.retention.minutes': 60_000,
@@ -21,20 +24,28 @@ const UNITS_MS: Readonly<Record<string, number>> = {
 const orNull = <T>(work: Promise<T>): Promise<T | null> =>
   work.catch((error: unknown) => (isExpected(error) ? null : Promise.reject(error)))
 
-/** Returns undefined if the change deletes nothing. A null value resets its setting. */
-export async function deletionBy(
+/** Returns a text for each topic whose change deletes records. A null value resets its setting. */
+export async function deletionsBy(
   { deps, options }: Cluster,
-  topic: string,
-  changes: Changes,
+  changes: readonly { readonly name: string; readonly settings: Changes }[],
   timeoutMs = Math.min(options.timeoutMs, TIMEOUT_MS),
-): Promise<string | undefined> {
-  if (!Object.keys(changes).some((name) => RETENTION_SETTING.test(name))) return undefined
+): Promise<Map<string, string>> {
   const cluster = new Cluster(deps, { ...options, timeoutMs, onIsolated: undefined })
-  const found = await orNull(measure(cluster, topic, changes)).finally(() => cluster.close())
-  const deletion = found ?? { expiredOffsets: null, excessBytes: null, startsCompaction: false }
-  const { expiredOffsets, excessBytes, startsCompaction } = deletion
-  if (expiredOffsets === 0 && excessBytes === 0 && !startsCompaction) return undefined
-  return deletionText({ deletion }).trim()
+  let usage: Usage | undefined
+  const usageOnce = () => (usage ??= diskUsage(remoteRequests(cluster)))
+  const texts = new Map<string, string>()
+  const pending = changes.values()
+  const examine = async () => {
+    for (const { name, settings } of pending) {
+      if (!Object.keys(settings).some((one) => RETENTION_SETTING.test(one))) continue
+      const deletion = (await orNull(measure(cluster, name, settings, usageOnce))) ?? UNKNOWN
+      const { expiredOffsets, excessBytes, startsCompaction } = deletion
+      if (expiredOffsets === 0 && excessBytes === 0 && !startsCompaction) continue
+      texts.set(name, deletionText({ deletion }).trim())
+    }
+  }
+  await Promise.all(Array.from({ length: CONCURRENCY }, examine)).finally(() => cluster.close())
+  return texts
 }
 
 const CLUSTER_LIMIT = /^log\.(retention\.(ms|bytes)|cleaner\.delete\.retention\.ms)$/
@@ -62,7 +73,7 @@ export function clusterDeletionBy(
   })
 }
 
-async function measure(cluster: Cluster, topic: string, changes: Changes) {
+async function measure(cluster: Cluster, topic: string, changes: Changes, usage: () => Usage) {
   const configs = await readInheritance(remoteRequests(cluster), topic)
   const before = (name: string) => configs.find((one) => one.name === name)
   const after = (name: string): string => {
@@ -82,7 +93,7 @@ async function measure(cluster: Cluster, topic: string, changes: Changes) {
   }
   const [expiredOffsets, excessBytes] = await Promise.all([
     orNull(olderThan(cluster, topic, limit('retention.ms'))),
-    orNull(largerThan(cluster, topic, limit('retention.bytes'))),
+    orNull(largerThan(cluster, topic, limit('retention.bytes'), usage)),
   ])
   const startsCompaction =
     policy.includes('compact') &&
@@ -114,9 +125,10 @@ async function largerThan(
   cluster: Cluster,
   topic: string,
   sizeBytes: number,
+  usage: () => Usage,
 ): Promise<number | null> {
   if (!(sizeBytes >= 0)) return 0
-  const sizes = (await diskUsage(remoteRequests(cluster))).replicas.get(topic)
+  const sizes = (await usage()).replicas.get(topic)
   const excess = (await cluster.leaders(topic)).reduce((sum, leader, index) => {
     return sum + Math.max(0, (sizes?.[index]?.get(leader) ?? Number.NaN) - sizeBytes)
   }, 0)

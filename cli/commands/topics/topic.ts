@@ -266,8 +266,8 @@ async function confirmDeletion(
   changes: Record<string, string | null>,
   isConfirmed: boolean,
 ): Promise<void> {
-  const { deletionBy } = await import('./deletion-preview.ts')
-  const deletion = await deletionBy(cluster, topic, changes)
+  const { deletionsBy } = await import('./deletion-preview.ts')
+  const deletion = (await deletionsBy(cluster, [{ name: topic, settings: changes }])).get(topic)
   if (deletion === undefined) return
   // A change that the cluster rejects deletes nothing.
   await alterConfigs(remoteRequests(cluster), { topic }, changes, true)
