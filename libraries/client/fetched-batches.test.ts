@@ -32,6 +32,25 @@ describe('libraries/client/fetched-batches', () => {
     )
   })
 
+  it('does not hide the offsets that compaction has removed around an aborted transaction', () => {
+    const ofProducer = { isTransactional: true, producerId: 5 }
+    const compacted = Buffer.concat([
+      encodeBatch([record('a')], { baseOffset: 1 }),
+      encodeBatch([ABORT], { ...ofProducer, baseOffset: 4, isControl: true }),
+      encodeBatch([record('b')], { baseOffset: 5 }),
+      encodeBatch([record('undone')], { ...ofProducer, baseOffset: 6 }),
+      encodeBatch([record('c')], { baseOffset: 8 }),
+    ])
+    const parts = committedBatches(
+      { ...fetched, source: compacted, end: compacted.length, fromOffset: 0 },
+      [3, 6].map((firstOffset) => ({ producerId: 5, firstOffset })),
+    )
+    assert.deepEqual(
+      parts.map(({ fromOffset }) => fromOffset),
+      [0, 2, 7],
+    )
+  })
+
   it('returns the same records individually and in bulk', () => {
     for (const fromOffset of [0, 1, 2, 4, 5]) {
       const batches = { ...fetched, fromOffset }

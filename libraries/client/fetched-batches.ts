@@ -95,30 +95,29 @@ export function recordsWithin(
   return { results }
 }
 
-/** Returns the contiguous ranges of batches that are not part of an aborted transaction. */
+/**
+ * Returns the contiguous ranges of batches that are not part of an aborted transaction. The
+ * `fromOffset` of a range skips only aborted batches, so it still shows the gaps of compaction.
+ */
 export function committedBatches(
   batches: FetchedBatches,
   aborted: readonly AbortedTransaction[],
 ): FetchedBatches[] {
   if (aborted.length === 0) return [batches]
-  const { source, end: wholeEnd, fromOffset } = batches
+  const { source } = batches
   const known = new AbortedBatches(aborted)
-  const parts: [start: number, end: number][] = []
-  for (let at = batches.start; at + RECORDS_AT <= wholeEnd;) {
-    const end = at + batchSizeAt(source, at)
-    if (end > wholeEnd) break
-    const last = parts.at(-1)
-    if (known.has(source, at)) parts.push([end, end])
-    else if (last === undefined) parts.push([at, end])
-    else last[1] = end
-    at = end
+  const parts: (FetchedBatches & { end: number })[] = []
+  for (let { start, fromOffset } = batches; start + RECORDS_AT <= batches.end;) {
+    const end = start + batchSizeAt(source, start)
+    if (end > batches.end) break
+    const [isAborted, last] = [known.has(source, start), parts.at(-1)]
+    if (!isAborted && last?.end === start) last.end = end
+    else if (!isAborted) parts.push({ ...batches, start, end, fromOffset })
+    if (!isAborted || baseOffsetAt(source, start) <= fromOffset)
+      fromOffset = Math.max(fromOffset, lastOffsetAt(source, start) + 1)
+    start = end
   }
-  return parts.flatMap(([start, end]) => {
-    if (start === end) return []
-    return [
-      { ...batches, start, end, fromOffset: Math.max(fromOffset, baseOffsetAt(source, start)) },
-    ]
-  })
+  return parts
 }
 
 /** Verifies the batches and drops a truncated last one. Throws CorruptionError. */
