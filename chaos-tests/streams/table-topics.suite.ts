@@ -97,12 +97,15 @@ describe('a table whose tombstones were compacted while it was stopped', () => {
           await site.all.ask(site.running.get(name)!.end())
           site.running.delete(name)
         }
+        // The consent must outlast the records that arrive until it is deployed.
+        await site.write('orders', [{ key: 'erased', value: 1 }])
+        await site.runFor(100)
         await site.start('c', () => Object.assign(billing(), { accepted }))
         await site.runFor(2000)
         await site.write('orders', [{ key: 'erased', value: 1 }])
         assert.deepEqual(
-          (await site.read('out', 2)).map(([, price]) => price),
-          [0, 0],
+          (await site.read('out', 3)).map(([, price]) => price),
+          [0, 0, 0],
         )
       }))
   }

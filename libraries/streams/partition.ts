@@ -35,7 +35,13 @@ export type PropertyOrder = readonly [set: number, order: number]
 export type KeyDefaults = Readonly<Record<string, number>>
 
 /** The fields of a `TableGap`. */
-export type GapNote = readonly [firstEnd: number, fromMs: number, toMs: number, toOffset: number]
+export type GapNote = readonly [
+  firstEnd: number,
+  fromMs: number,
+  toMs: number,
+  toOffset: number,
+  writtenMs?: number,
+]
 
 /** The findings of the check of a topic's keys. */
 export interface KeyNotes {

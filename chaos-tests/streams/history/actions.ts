@@ -100,6 +100,7 @@ export const ACTIONS = {
           for (const key of ['w', 'x', 'y', 'z']) await d.write(topic, [[key, 1]])
         }
       }
+      if (d.version.features.has('billing') && d.random.chance(0.5)) await abort(d, 'prices')
     },
   },
   'skip to the end': {
@@ -182,11 +183,7 @@ export const ACTIONS = {
     feature: 'sums',
     isAlone: true,
     async run(d) {
-      const producer = new TransactionalProducer(d.site.client, { transactionalId: 'aborted' })
-      await d.ask(producer.open())
-      producer.begin()
-      await d.ask(producer.send('usage', [{ key: Buffer.from('a'), value: Buffer.from('1000') }]))
-      await d.ask(producer.abort())
+      await abort(d, 'usage')
       await d.site.runFor(1000)
       await d.stop()
       await expire(d)
@@ -238,6 +235,15 @@ export const ACTIONS = {
     },
   },
 } satisfies Record<string, Action>
+
+async function abort(d: Deployment, topic: string): Promise<void> {
+  const producer = new TransactionalProducer(d.site.client, { transactionalId: 'aborted' })
+  const records = KEYS.map((key) => ({ key: Buffer.from(key), value: Buffer.from('1000') }))
+  await d.ask(producer.open())
+  producer.begin()
+  await d.ask(producer.send(topic, records))
+  await d.ask(producer.abort())
+}
 
 async function expire(d: Deployment): Promise<void> {
   const { partitions: all } = await d.ask(d.site.client.refresh('usage'))

@@ -246,7 +246,11 @@ export class Deployment {
         return this.#change({ isRekeyed: true })
       case 'compacted rows': {
         const fromMs = Math.min(...reference.unread('orders').map((one) => one.timestampMs))
-        return void reference.doubtful.push({ fromMs, toMs: Date.parse(details[0]!) })
+        reference.doubtful.push({ fromMs, toMs: Date.parse(details[0]!) })
+        // The producers do not wait for the operator.
+        await this.site.runFor(1000)
+        await this.write('orders', [['a', this.nextId()]])
+        return this.write('prices', [[`new-${this.nextId()}`, 1]])
       }
       case 'newer rows':
         reference.doubtful.push({ fromMs: 0, toMs: this.nowMs })

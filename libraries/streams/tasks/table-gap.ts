@@ -2,7 +2,8 @@
  * Notices that compaction has removed records of a table before they were read (decision 64). Such
  * a record leaves neither its key nor its time. It was written after the record before the gap in
  * the offsets, and was replaced by one that the topic had when the gap was found, so any lookup
- * between these two times may need it.
+ * between these two times may need it. The second time is later at each start, so consent names
+ * the time before which the removed records were written.
  */
 import { UserError } from '../../../base/errors.ts'
 import {
@@ -34,13 +35,15 @@ export class TableGap {
   #fromMs: ProgressMs
   #toMs: ProgressMs
   #toOffset: number
+  /** The removed rows were written before this time. */
+  #writtenMs: ProgressMs
   #lastMs: ProgressMs
 
   constructor(plan: InputPlan, position: Position, accepted: readonly string[]) {
     const { timeMs = -1, reachedMs = -1, isFirstBacklog, processed } = position
     const isFirst = timeMs === -1 || isFirstBacklog
     const [firstEnd, ...gap] = position.gap ?? [isFirst ? UNKNOWN : 0, -1, -1, 0]
-    ;[this.#fromMs, this.#toMs, this.#toOffset] = gap
+    ;[this.#fromMs, this.#toMs, this.#toOffset, this.#writtenMs = -1] = gap
     this.#firstEnd = Math.max(firstEnd, processed?.toOffset ?? 0)
     this.#lastMs = reachedMs
     this.#plan = plan
@@ -53,7 +56,7 @@ export class TableGap {
   }
 
   get note(): GapNote {
-    return [this.#firstEnd, this.#fromMs, this.#toMs, this.#toOffset]
+    return [this.#firstEnd, this.#fromMs, this.#toMs, this.#toOffset, this.#writtenMs]
   }
 
   /** Throws UserError for a gap if the lookups are in other tasks, which cannot learn of it. */
@@ -74,6 +77,7 @@ export class TableGap {
         if (this.#plan.hasRemoteLookup && !(timeMs < this.#acceptedMs)) throw this.error(nowMs)
         // The time in a removed value can be any earlier one.
         this.open(this.#plan.isUnordered ? 0 : this.#lastMs)
+        this.#writtenMs = Math.max(this.#writtenMs, timeMs)
       }
       if (offset < this.#toOffset) this.#toMs = Math.max(this.#toMs, timeMs)
       if (!isMarker) this.#lastMs = timeMs
@@ -86,6 +90,7 @@ export class TableGap {
     this.#fromMs = this.#toMs === -1 ? fromMs : Math.min(fromMs, this.#fromMs)
     this.#toMs = Math.max(this.#toMs, toMs)
     this.#toOffset = UNKNOWN
+    this.#writtenMs = Math.max(this.#writtenMs, this.#lastMs)
   }
 
   onFetched(endOffset: number): void {
@@ -95,7 +100,7 @@ export class TableGap {
 
   /** Whether a lookup at a time may need a removed row, and the program has not accepted that. */
   affects(timeMs: ProgressMs): boolean {
-    return timeMs < this.#toMs && this.#fromMs <= timeMs && !(timeMs < this.#acceptedMs)
+    return timeMs < this.#toMs && this.#fromMs <= timeMs && !(this.#writtenMs < this.#acceptedMs)
   }
 
   error(nowMs: number): UserError {
