@@ -28,6 +28,7 @@ export function metadataOf(transactionalId: string, progress: Progress): string 
     isPinned,
     keyDefaults,
     isFirstBacklog,
+    hasOldTimestamps: progress.hasOldTimestamps,
     ...migrationNotesOf(progress),
   }
   const json = JSON.stringify({ ...ofStores, gap, followers, samples, reports, ahead, tie, keys })

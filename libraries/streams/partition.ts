@@ -73,6 +73,8 @@ export interface Notes extends MigrationNotes {
   readonly isPinned?: true | undefined
   /** Set until the lookups have passed the rows that a table had at the first start. */
   readonly isFirstBacklog?: true
+  /** See `TimestampLag.isBehind`. */
+  readonly hasOldTimestamps?: true
 }
 
 export interface Position extends TopicPartition, Notes {

@@ -22,6 +22,7 @@ import {
   JUMP_WAIT_MS,
   judge,
   PartitionClock,
+  TimestampLag,
   WITNESSES_MAX,
   type Witness,
   type WitnessAt,
@@ -90,6 +91,7 @@ export class Input implements TopicPartition {
   /** The current record. */
   readonly record: InputRecord
   readonly fetches = new FetchProgress()
+  readonly timestamps: TimestampLag
   /** Set if the application writes the topic, whose records are then sorted by their stamps. */
   readonly buffer: SortBuffer | undefined
   /** Set for a table on which lookups depend. */
@@ -123,8 +125,6 @@ export class Input implements TopicPartition {
   #validMs: EventMs = -1
   /** The moment by which the current record's time is in the future or not. */
   #presentMs: WallMs = NEVER
-  /** The timestamp of the first record that has moved the clock since the input was opened. */
-  #firstWrittenMs: number | undefined
   /** The records after the current one that have been examined for a jump. */
   readonly #witnesses: Witness[] = []
   #state: State = 'empty'
@@ -157,6 +157,7 @@ export class Input implements TopicPartition {
         this.rowsAhead = new RowsAhead(plan, this.#queue)
     }
     this.committed = position
+    this.timestamps = new TimestampLag(position.hasOldTimestamps)
     const { timeMs = -1, reachedMs = -1 } = position
     this.arrivedMs = deps.wallClock.nowMs()
     const clockMs = reachedMs !== -1 || plan.isSorted ? reachedMs : timeMs
@@ -434,7 +435,7 @@ export class Input implements TopicPartition {
       const isIgnored = isDelayed || (hasFailed && validMs > ms)
       const timeMs = this.plan.hasOutliers && !isIgnored ? validMs : -1
       const isFuture = timeMs > ms && this.#wasFuture(timeMs, this.#presentMs)
-      if (timeMs === ms) this.#firstWrittenMs ??= this.record.writtenMs
+      if (timeMs === ms) this.timestamps.pass(timeMs, this.record.writtenMs)
       const aheadMs = isFuture ? this.aheadMs(timeMs, this.plan.jumpMs) : 0
       if (aheadMs > 0) this.#deps.onFuture(this, this.record.offset, aheadMs)
       this.#clock.pass(timeMs, ms, this.arrivedMs, isFuture ? this.#presentMs : undefined)
@@ -536,8 +537,8 @@ export class Input implements TopicPartition {
     const aheadMs = timestampMs - writtenMs
     if (aheadMs <= JUMP_MS || aheadMs > this.plan.maxAheadMs) return arrivedMs
     const clockMs = this.#clock.reachedMs
-    const isConstant = writtenMs === this.#firstWrittenMs
-    if (isConstant || clockMs <= 0 || writtenMs < clockMs - JUMP_MS) return arrivedMs
+    if (clockMs <= 0 || writtenMs < clockMs - JUMP_MS) return arrivedMs
+    if (!this.timestamps.trusts(writtenMs)) return arrivedMs
     return arrivedMs - Math.max(0, this.#clock.punctualMsAt(arrivedMs) - writtenMs)
   }
 

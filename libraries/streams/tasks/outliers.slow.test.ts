@@ -513,3 +513,36 @@ describe('a record that is far behind its partition', () => {
     })
   }
 })
+
+describe('a backfill whose timestamps are earlier than its times', () => {
+  const prices = topic('prices', { key: string, value: json<number>() })
+  const timeOf = (at: number) => NOW_MS + at * MINUTE
+  const STAMPS: Record<string, (at: number) => number> = {
+    'a placeholder': () => NOW_MS,
+    'the start of each export': (at) => timeOf(at - (at % 10)),
+    'a slow clock': (at) => timeOf(at) - 30 * SECOND,
+  }
+  const billing = () =>
+    app('shop', (t) => {
+      t.stream(events, { time: timeOf })
+        .lookup(t.table('prices', prices, { time: timeOf }), (_, price) => price)
+        .to(out)
+    })
+
+  for (const [name, stampOf] of Object.entries(STAMPS)) {
+    it(`looks up the rows of its times, also after a crash, with ${name}`, async () => {
+      const d = driver(billing(), { partitions: 1, startMs: NOW_MS + 10 * DAY })
+      await d.advance(0)
+      const all = Array.from({ length: 40 }, (_, at) => at)
+      for (const at of all) await d.send(prices, 'a', at)
+      for (const at of all) {
+        if (at === 21) await d.crash()
+        await d.send(events, 'a', at, { timestampMs: stampOf(at) })
+      }
+      assert.deepEqual(
+        d.read(out).map(({ value }) => value),
+        all,
+      )
+    })
+  }
+})

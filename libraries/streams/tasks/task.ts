@@ -477,6 +477,7 @@ export class Task implements StepsOwner, Worker {
     const keys = this.#deps.keyChecks.get(input.topic)?.notes
     if (keys !== undefined) notes = { ...notes, keys }
     if (input.gap !== undefined) notes = { ...notes, gap: input.gap.note }
+    if (input.timestamps.isBehind) notes = { ...notes, hasOldTimestamps: true }
     if (input.ahead !== undefined) notes = { ...notes, ahead: input.ahead }
     if (table !== undefined && this.#deps.topics.backupOf(table) !== undefined) {
       notes = { ...notes, loggedAs: table.name }

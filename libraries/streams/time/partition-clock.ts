@@ -93,6 +93,38 @@ export function hasRunBefore(timeMs: number, witnessAt: WitnessAt): boolean | un
   return false
 }
 
+/**
+ * Tells whether a record's timestamp is evidence against its `time`. It is not if the clock has
+ * moved far past the previous timestamp, as with a placeholder or the start time of an export.
+ */
+export class TimestampLag {
+  #lastMs = Number.NaN
+  /** Whether the clock has outrun the last timestamp that came with a move of it. */
+  #isBehind: boolean
+  /** The same for the timestamp before that one, if there was any. */
+  #wasBehind: boolean | undefined
+
+  constructor(isBehind = false) {
+    this.#isBehind = isBehind
+  }
+
+  get isBehind(): boolean {
+    return this.#isBehind || this.#wasBehind === true
+  }
+
+  trusts(writtenMs: number): boolean {
+    return !this.#isBehind && (writtenMs !== this.#lastMs || this.#wasBehind === false)
+  }
+
+  /** Accounts for a record that has moved the clock to its time. */
+  pass(timeMs: EventMs, writtenMs: number): void {
+    const isFirst = Number.isNaN(this.#lastMs) && !this.#isBehind
+    if (writtenMs !== this.#lastMs && !isFirst) this.#wasBehind = this.#isBehind
+    this.#lastMs = writtenMs
+    this.#isBehind = timeMs > writtenMs + JUMP_MS
+  }
+}
+
 /** Consecutive records from the future: the first one's moments, and the first and last time. */
 interface FutureRun {
   readonly arrivedMs: WallMs
