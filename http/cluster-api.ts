@@ -8,7 +8,7 @@ import type { NodeView } from '../node/node-view.ts'
 import { httpTokensOf } from '../node/security/oauth-verifier.ts'
 import { ACCESS_HANDLERS } from './cluster/access.ts'
 import { BACKUP_HANDLERS } from './cluster/backups.ts'
-import { connectionOf, REGISTRY_URL } from './cluster/connection.ts'
+import { connectionOf } from './cluster/connection.ts'
 import {
   COMMITTED_OFFSETS,
   GROUP_DETAIL,
@@ -42,6 +42,7 @@ import { readinessOf } from './readiness.ts'
 import { browseHandlers } from './records/browse.ts'
 import { exportHandler } from './records/export.ts'
 import { produceHandler } from './records/produce.ts'
+import { OTHER_READERS } from './records/queue-deletion.ts'
 import { queueHandlers } from './records/queues.ts'
 import { RecordReader } from './records/record-reader.ts'
 import { storyHandler } from './records/story.ts'
@@ -66,7 +67,7 @@ const QUERIES = [
   OPEN_RANGES,
   COORDINATED_TRANSACTIONS,
   SCRAPE_ADDRESS,
-  REGISTRY_URL,
+  OTHER_READERS,
 ]
 
 export interface ApiOptions {

@@ -174,6 +174,30 @@ describe('http: named users', () => {
     assert.deepEqual(await linesFor(apiOf('ann')), [])
   })
 
+  it('delete no queue that a hidden group reads, and learn that hidden jobs stay', async () => {
+    const nodes = [{ ...cluster.nodes[0]!, api: admin }]
+    const own = { ...cluster, nodes, client: () => clientOf('admin') }
+    const texts = await startQueues(own, 'texters', ['texts'])
+    await texts.fail('texts', ['texters'])
+    await texts.leave()
+    await admin.call('configureTopic', {
+      topic: 'texts',
+      settings: [{ name: 'queue.enable', value: 'true' }],
+    })
+    await allow('ann', 'all', 'topic', 'texts')
+    await allow('ann', 'all', 'group', 'texters')
+    const library = adminOf(clientOf('admin'), realRandom)
+    await library.resetOffsets('audit', { topic: 'texts', to: 'earliest' })
+    const preview = (api: ApiClient) => api.call('deleteQueue', { group: 'texters', dryRun: true })
+    await assert.rejects(preview(admin), /Group audit also reads topic texts/)
+    await assert.rejects(preview(apiOf('ann')), /Another group also reads topic texts/)
+    await admin.call('deleteGroup', { group: 'audit' })
+    assert.match((await preview(admin)).summary, /discard 1 failed job, .*settings\.$/)
+    const { summary } = await preview(apiOf('ann'))
+    assert.doesNotMatch(summary, /0 failed jobs/)
+    assert.match(summary, /Failed jobs that you may not see are not discarded/)
+  })
+
   it('log in with a token, and then have the ACLs of its subject', async () => {
     await assert.rejects(logIn({ token: tokens.token('other') }), { status: 401 })
     await allow('alice', 'read', 'topic', 'orders')

@@ -88,6 +88,6 @@ export const TEXT_ADVICE = 'use text instead of filter'
 
 export const Connection = named('Connection', {
   options: list(text()),
-  registry: optional(text('The value of `--registry`, if the cluster has a schema registry.')),
+  registry: optional(text('The value of `--registry`, if the schema registry is external.')),
 })
 export type Connection = Infer<typeof Connection>

@@ -21,6 +21,7 @@ import { rebalancesOf } from './rebalances.ts'
 import { type ShareOffset, shareOffsetsOf } from './share-offsets.ts'
 import { type NodeQuery, OFFSETS_TOPIC, type UserCluster } from './user-cluster.ts'
 
+const DEAD_LETTER_TOPIC = 'errors.deadletterqueue.topic.name'
 /** Longer than usual, because a user is waiting while the scan competes with other work. */
 const SCAN_SLICE_MS = 10
 const GROUPS_PER_BATCH = 100
@@ -264,7 +265,9 @@ export const WAITING_GROUPS: NodeQuery<
   },
 }
 
-function assignedTo(group: GroupSnapshot | undefined): { topic: string; partition: number }[] {
+export function assignedTo(
+  group: GroupSnapshot | undefined,
+): { topic: string; partition: number }[] {
   return (group?.members ?? [])
     .flatMap(({ assignment }) => assignment ?? [])
     .flatMap(({ topic, partitions }) => partitions.map((partition) => ({ topic, partition })))
@@ -283,6 +286,9 @@ export function pauseOf(node: NodeView, { group, topics }: Pick<GroupSummary, 'g
   return { isPaused: topics.length > 0 ? pausedQueues.length > 0 : isPaused(), pausedQueues }
 }
 
+export const keepsDeadLetters = (node: NodeView, group: string, queue: string): boolean =>
+  groupValue(node, group, DEAD_LETTER_TOPIC, queue) !== ''
+
 /** Returns null if the group has none, or if the user may not describe that topic. */
 export function deadLetterTopicOf(
   node: NodeView,
@@ -290,7 +296,7 @@ export function deadLetterTopicOf(
   permissions: ClientPermissions,
   queue?: string,
 ): string | null {
-  const topic = groupValue(node, group, 'errors.deadletterqueue.topic.name', queue)
+  const topic = groupValue(node, group, DEAD_LETTER_TOPIC, queue)
   return topic !== '' && permissions.allows('describe', 'topic', topic) ? topic : null
 }
 

@@ -31,7 +31,7 @@ import { nodeUnion, OFFSETS_TOPIC, type UserCluster } from './user-cluster.ts'
 /** Returns the nodes whose groups are offline, or else missing from the summaries, if given. */
 export function absentCoordinators(
   { image }: UserCluster,
-  results?: Iterable<Summaries>,
+  results?: Iterable<Pick<Summaries, 'loadedPartitions'>>,
 ): number[] {
   const loaded = results && new Set([...results].flatMap((one) => one.loadedPartitions))
   return (image.topics.get(OFFSETS_TOPIC)?.partitions ?? [])

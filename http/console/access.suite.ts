@@ -66,6 +66,7 @@ describe('console: access', () => {
       await tab.visit('topics/salaries')
       await tab.sees('Access denied')
       await tab.press('Log out')
+      await tab.press('Log out here')
       await tab.page.getByLabel('Password').waitFor()
       await tab.page.reload()
       await tab.page.getByLabel('Password').waitFor()
@@ -124,7 +125,8 @@ describe('console: access', () => {
       assert.match(await cluster.run(['topic', 'list']), /pasted/)
       await tab.press('Cancel')
       await tab.visit('schemas')
-      await tab.sees('--registry https://')
+      await tab.sees(/schema register .* -b /)
+      assert.doesNotMatch(await tab.textOf('.command code'), /--registry/)
       const file = fileURLToPath(cluster.write('order.avsc', '"long"'))
       await paste((await tab.textOf('.command code')).replace('order.avsc', file))
       await tab.page.reload()
@@ -235,8 +237,10 @@ describe('console: access', () => {
       assert.ok(!(await tab.textOf('main')).includes('User:admin'))
     })
 
-    test('ends the sessions on all nodes with one logout', async () => {
+    test('ends the sessions on all nodes only if the user chooses that', async () => {
       await openSecurely('topics')
+      // The page polls until the logout has a response, which waits for the other nodes.
+      tab.expect(/status of 401/)
       await logInAsAdmin()
       await tab.seesRow('orders')
       const other = new Tab(await tab.page.context().newPage(), cluster.nodes[1]!.url)
@@ -246,12 +250,21 @@ describe('console: access', () => {
       await other.press('Log in')
       await other.seesRow('orders')
       await tab.press('Log out')
+      await tab.sees('anyone else who is logged in as')
+      await tab.assertAccessible()
+      await tab.press('Log out here')
+      await logInAsAdmin()
+      await other.page.reload()
+      await other.seesRow('orders')
+      await tab.press('Log out')
+      await tab.press('Log out everywhere')
       await tab.sees('You are logged out on every node')
       await other.page.getByLabel('Password').waitFor()
       await logInAsAdmin()
       process.kill(cluster.nodes[2]!.pid, 'SIGSTOP')
       try {
         await tab.press('Log out')
+        await tab.press('Log out everywhere')
         await tab.sees('Node 3 did not respond')
         await tab.sees('You may still be logged in there.')
       } finally {

@@ -1,14 +1,13 @@
 /** The frame of the console: the sidebar, and the page that the URL names. */
 import { useEffect, useErrorBoundary, useRef } from 'preact/hooks'
 import type { Session } from '../api/session.ts'
-import { call, type RequestError } from './api/client.ts'
 import { useResource } from './api/hooks.ts'
-import { session as currentSession } from './api/session.ts'
 import { listenToKeys } from './keyboard.ts'
 import { route } from './location.ts'
 import { AccessPage } from './pages/access.tsx'
 import { GroupPage } from './pages/group.tsx'
 import { GroupsPage } from './pages/groups.tsx'
+import { LogoutDialog } from './pages/login.tsx'
 import { NodePage, NodesPage } from './pages/nodes.tsx'
 import { OverviewPage } from './pages/overview.tsx'
 import { QueuesPage } from './pages/queues.tsx'
@@ -21,7 +20,7 @@ import { Palette, Shortcuts } from './palette.tsx'
 import { isDark, isUtc, toggleTheme, toggleZone } from './preferences.ts'
 import { href } from './route.ts'
 import { SECTIONS } from './sections.ts'
-import { closeDialog, Overlays, openDialog, toast } from './ui/dialog.tsx'
+import { closeDialog, Overlays, openDialog } from './ui/dialog.tsx'
 import { FINDINGS_POLL_MS, findings, rowsOf } from './ui/findings.tsx'
 import { Brand, Icon, IconButton } from './ui/icon.tsx'
 import { Empty, Page } from './ui/layout.tsx'
@@ -106,13 +105,7 @@ function FindingCount() {
 }
 
 function SidebarFoot({ session }: { session: Session }) {
-  const logOut = () =>
-    call('logout', { everywhere: true }).then(
-      (next) => {
-        currentSession.value = next
-      },
-      (error: RequestError) => toast(`Failed to log out. ${error.message}`, { tone: 'bad' }),
-    )
+  const logOut = () => openDialog(<LogoutDialog session={session} />)
   return (
     <div class="sidebar-foot">
       <p>

@@ -70,6 +70,10 @@ export async function startQueues(
       })
       await producer.send(`dlq.${topic}`, letters)
     },
+    /** Removes the member that has joined the group. */
+    async leave(): Promise<void> {
+      await client.request(1, shareGroupHeartbeat, { ...member, memberEpoch: -1 })
+    },
     /** Returns the values of the records of a queue from an offset. */
     async valuesFrom(topic: string, offset: number): Promise<number[]> {
       const request = { topic, from: 'offset', offset: String(offset), limit: 1000 } as const

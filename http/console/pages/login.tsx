@@ -4,10 +4,12 @@ import { useEffect } from 'preact/hooks'
 import type { Session } from '../../api/session.ts'
 import { call, type RequestError, requestErrorOf } from '../api/client.ts'
 import { session as currentSession, whyDisabled } from '../api/session.ts'
+import { closeDialog, Dialog, toast } from '../ui/dialog.tsx'
 import { Choice, Field } from '../ui/form.tsx'
 import { Brand } from '../ui/icon.tsx'
 import { Card, Notice } from '../ui/layout.tsx'
 import { Failure } from '../ui/resource.tsx'
+import { Text } from '../ui/text.tsx'
 
 export function LoginPage({ session }: { session: Session }) {
   const reason = whyDisabled('login')
@@ -30,6 +32,37 @@ export function LoginPage({ session }: { session: Session }) {
         </div>
       </Card>
     </main>
+  )
+}
+
+/** Colleagues may share a user, so only the person knows whether its other sessions should end. */
+export function LogoutDialog({ session }: { session: Session }) {
+  const logOut = (everywhere: boolean) =>
+    call('logout', { everywhere }).then(
+      (next) => {
+        closeDialog()
+        currentSession.value = next
+      },
+      (error: RequestError) => toast(`Failed to log out. ${error.message}`, { tone: 'bad' }),
+    )
+  return (
+    <Dialog title="Log out">
+      <div class="dialog-body">
+        <p>
+          This session is on node {session.nodeId}. If you have logged in on other nodes too, those
+          sessions continue unless you log out everywhere. That also logs out anyone else who is
+          logged in as <Text value={session.principal ?? ''} />.
+        </p>
+        <footer>
+          <button type="button" onClick={() => logOut(true)}>
+            Log out everywhere
+          </button>
+          <button type="button" class="primary" onClick={() => logOut(false)}>
+            Log out here
+          </button>
+        </footer>
+      </div>
+    </Dialog>
   )
 }
 
