@@ -261,11 +261,19 @@ describe('console: access', () => {
       await tab.sees('You are logged out on every node')
       await other.page.getByLabel('Password').waitFor()
       await logInAsAdmin()
+      // A rejected poll reloads the session, and that response arrives after the logout's.
+      const reload = Promise.withResolvers<void>()
+      await tab.page.route('**/session', async (route) => {
+        if (route.request().method() === 'GET') await reload.promise
+        await route.continue()
+      })
       process.kill(cluster.nodes[2]!.pid, 'SIGSTOP')
       try {
         await tab.press('Log out')
         await tab.press('Log out everywhere')
         await tab.sees('Node 3 did not respond')
+        reload.resolve()
+        await tab.page.waitForTimeout(1000)
         await tab.sees('You may still be logged in there.')
       } finally {
         process.kill(cluster.nodes[2]!.pid, 'SIGCONT')

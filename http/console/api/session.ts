@@ -12,7 +12,9 @@ export const sessionError = signal<RequestError | undefined>()
 export function loadSession(): void {
   call('session', {}).then(
     (loaded) => {
-      session.value = loaded
+      // A poll that is rejected during a logout must not erase the outcome of that logout.
+      const remainingNodes = loaded.principal === null ? session.value?.remainingNodes : undefined
+      session.value = remainingNodes ? { ...loaded, remainingNodes } : loaded
       sessionError.value = undefined
     },
     (error: RequestError) => {
