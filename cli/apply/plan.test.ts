@@ -40,6 +40,7 @@ describe('cli/apply: the file and its plan', () => {
       ['topics:\n  a: *b', /line 2: .*anchor/],
       ['topics:\n  __consumer_offsets: {}', /line 2: .*manages/],
       ['roles:\n  a:\n    grants: [{ allow: [all], resource: cluster, name: x }]', /line 3: /],
+      ['users:\n  a:\n    grants: [{ deny: [read], resource: topic, name: a*b }]', /line 3: /],
       ['', /line 1: the file is empty/],
     ] as const) {
       assert.throws(() => parse(text), expected, text)
@@ -75,7 +76,18 @@ describe('cli/apply: the file and its plan', () => {
   })
 
   it('exports any cluster as a file that changes nothing', async () => {
-    const name = fc.constantFrom('a', 'no', '007', 'a*', '*', 'x: #y', 'é"', '__proto__', '<<')
+    const name = fc.constantFrom(
+      'a',
+      'no',
+      '007',
+      'a*',
+      '*',
+      '*a',
+      'x: #y',
+      'é"',
+      '__proto__',
+      '<<',
+    )
     const acl = fc.record({
       resourceType: fc.constantFrom(2, 3, 5, 7),
       resourceName: fc.oneof(

@@ -75,6 +75,8 @@ const PLAIN_GRANT = {
   allOf: [
     { anyOf: [{ required: ['allow'] }, { required: ['deny'] }] },
     { if: { properties: { resource: { const: 'cluster' } } }, else: { required: ['name'] } },
+    // A denial of `*.cards` would match no topic. With `pattern`, such a name is intended.
+    { if: { required: ['pattern'] }, else: { properties: { name: { pattern: '^[^*]*\\*?$' } } } },
   ],
 }
 

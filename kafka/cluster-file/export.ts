@@ -3,7 +3,7 @@ import { type Acl, aclKey, aclWords, WILDCARD } from '../../base/security/acls.t
 import { ROLE } from '../../base/security/authorizer.ts'
 import { QUEUE_ENABLE } from '../config/topic-log-config.ts'
 import type { ClusterFile, TopicEntry, UserEntry } from './cluster-file.ts'
-import { isPrefix, membership, type PlainGrant } from './grants.ts'
+import { membership, type PlainGrant } from './grants.ts'
 import type { ClusterState } from './state.ts'
 
 const USER = 'User:'
@@ -57,11 +57,12 @@ function grantsOf(acls: readonly Acl[]): PlainGrant[] {
   return [...groups.keys()].sort().map((key) => {
     const group = groups.get(key)!
     const { resource, name, pattern, host, permission } = group[0]!
+    const needsPattern = name.includes(WILDCARD) && (name !== WILDCARD || pattern === 'prefixed')
     return {
       [permission]: group.map(({ operation }) => operation).sort(),
       resource,
       ...(resource !== 'cluster' && { name: pattern === 'prefixed' ? name + WILDCARD : name }),
-      ...(pattern === 'literal' && isPrefix(name) && { pattern }),
+      ...(needsPattern && { pattern }),
       ...(host !== WILDCARD && { host }),
     } as PlainGrant
   })
