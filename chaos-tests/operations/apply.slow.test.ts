@@ -46,7 +46,7 @@ describe('operations/apply', function () {
   before(async () => {
     cwd = mkdtempSync(join(tmpdir(), 'odradek-apply-'))
     const settings = { 'super.users': 'User:admin' }
-    cluster = await startCluster({ nodes: 1, users: { admin: 'a' }, settings })
+    cluster = await startCluster({ nodes: 1, users: { admin: 'a' }, settings, tiered: true })
     root = await connect({ brokers: cluster.brokers, sasl: { user: 'admin', password: 'a' } })
     const lines = [
       `bootstrap.servers=${cluster.bootstrap}`,
@@ -184,6 +184,36 @@ describe('operations/apply', function () {
     }
     const { code, out } = await apply(FILE.replace('roles: [analysts]', 'roles: []'), '--yes')
     assert.deepEqual([code, out], [0, '- User:ann: allow all on user Role:analysts\n'])
+  })
+
+  it('needs that confirmation to end tiering, or to compact sooner', async () => {
+    const armed = { 'remote.log.delete.on.disable': true }
+    const compact = { 'cleanup.policy': 'compact' }
+    const textOf = (...all: object[]) =>
+      JSON.stringify({ topics: { ...all.map((settings) => ({ settings })) } })
+    const [lag, tombstones] = ['min.compaction.lag.ms', 'delete.retention.ms']
+    const before = textOf(
+      { ...armed, 'remote.storage.enable': true },
+      { ...compact, [lag]: '30d' },
+      compact,
+      { ...compact, [lag]: '1d', [tombstones]: '1h' },
+      { [lag]: '1d' },
+    )
+    assert.equal((await apply(before, '--yes')).code, 0)
+    const after = textOf(
+      armed,
+      compact,
+      { ...compact, [tombstones]: '1h' },
+      { ...compact, [lag]: '2d' },
+      {},
+    )
+    const { err } = await apply(after, '--yes')
+    assert.deepEqual(err.match(/(?<=warning: topic )\d/g), ['0', '1', '2'], err)
+    assert.match(err, /add --allow-deletion/)
+    const lagOf = (value: string) => `cluster alter -c log.cleaner.${lag}=${value}`
+    assert.equal((await odradek(lagOf('2'))).code, 0)
+    assert.match((await odradek(lagOf('1'))).err, /add --yes/)
+    assert.equal((await apply(FILE, '--yes --allow-deletion')).code, 0)
   })
 
   it('gives a topic its own retention before it shortens that of the cluster', async () => {

@@ -1,8 +1,9 @@
 /** Describes a plan, and what it would delete. */
 import { type Acl, ANONYMOUS, aclWords, WILDCARD } from '../../base/security/acls.ts'
+import type { Values } from '../../kafka/cluster-file/cluster-file.ts'
 import { type Changes, type Plan, superUsersIn } from '../../kafka/cluster-file/plan.ts'
 import type { ClusterState } from '../../kafka/cluster-file/state.ts'
-import { JOB_SWITCHES } from '../../kafka/config/topic-log-config.ts'
+import { JOB_SWITCHES, topicSetting } from '../../kafka/config/topic-log-config.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { clusterDeletionBy, deletionsBy } from '../commands/topics/deletion-preview.ts'
 
@@ -69,15 +70,36 @@ export async function deletionsOf(
   for (const { name, settings } of plan.alteredTopics) {
     const deletion = deletions.get(name)
     if (deletion !== undefined) found.push(`topic ${name}: ${deletion}`)
-    found.push(...endedSwitches(name, settings, state))
+    const losses = otherLosses(state.topics.get(name)!.settings, settings, state)
+    found.push(...losses.map((loss) => `topic ${name}: ${loss}`))
   }
   return found
 }
 
-function endedSwitches(topic: string, changes: Changes, state: ClusterState): string[] {
-  const isOn = (value: string | null | undefined) => value?.trim().toLowerCase() === 'true'
-  return [...JOB_SWITCHES].flatMap(([name, loss]) => {
-    const isEnded = isOn(state.topics.get(topic)!.settings[name]) && name in changes
-    return isEnded && !isOn(changes[name]) ? `topic ${topic}: ending ${name} ${loss}.` : []
-  })
+/** The settings whose end deletes records, and what ending each loses. */
+const SWITCHES = new Map([
+  ...JOB_SWITCHES,
+  ['remote.storage.enable', 'deletes the records that are only in the object store'],
+])
+const COMPACTION_DELAYS = ['min.compaction.lag.ms', 'delete.retention.ms']
+
+/** Describes what a topic loses by other changes than those of its retention and its policy. */
+function otherLosses(own: Values, changes: Changes, { brokerSettings }: ClusterState): string[] {
+  const valueIn = (values: Changes, name: string): string => {
+    const setting = topicSetting(name)
+    const inherited = brokerSettings.get(setting?.synonyms[0]?.name ?? '') ?? setting?.default
+    return (values[name] ?? inherited ?? '').trim().toLowerCase()
+  }
+  const before = (name: string) => valueIn(own, name)
+  const after = (name: string) => valueIn({ ...own, ...changes }, name)
+  const isLowered = (name: string) => Number(after(name)) < Number(before(name))
+  const losses = [...SWITCHES]
+    .filter(([name]) => before(name) === 'true' && after(name) !== 'true')
+    .map(([name, loss]) => `ending ${name} ${loss}.`)
+  if ([before, after].every((value) => value('cleanup.policy').includes('compact'))) {
+    for (const name of COMPACTION_DELAYS.filter(isLowered)) {
+      losses.push(`a shorter ${name} lets compaction delete records that it keeps now.`)
+    }
+  }
+  return losses
 }

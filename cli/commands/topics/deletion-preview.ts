@@ -48,7 +48,8 @@ export async function deletionsBy(
   return texts
 }
 
-const CLUSTER_LIMIT = /^log\.(retention\.(ms|bytes)|cleaner\.delete\.retention\.ms)$/
+const CLUSTER_LIMIT =
+  /^log\.(retention\.(ms|bytes)|cleaner\.(delete\.retention|min\.compaction\.lag)\.ms)$/
 
 /**
  * Returns a sentence for each change of a broker setting that can make topics delete records.
