@@ -74,10 +74,14 @@ describe('console: interruptions', () => {
     })
 
     test('repeats a preview that has failed, or that waits for a consumer to stop', async () => {
-      tab.expect(/status of (409|503)/)
+      tab.expect(/status of (400|409|503)/)
       await shop.createTopic('orders', 1, 1)
       await send('orders', ['one'])
-      await tab.page.route('**/cluster/topics', (route) => route.fulfill(UNAVAILABLE), { times: 1 })
+      // A request can be invalid only for now, as a reset is before the group's first commit.
+      const failures = [UNAVAILABLE, { ...UNAVAILABLE, status: 400 }]
+      await tab.page.route('**/cluster/topics', (route) => route.fulfill(failures.shift()), {
+        times: failures.length,
+      })
       await tab.visit('topics')
       await tab.press('Create topic')
       await tab.fill('Name', 'retried')

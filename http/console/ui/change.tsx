@@ -21,8 +21,8 @@ import { Command, Message } from './text.tsx'
 
 const PREVIEW_DELAY_MS = 250
 const PREVIEW_RETRY_MS = 2000
-/** Only another input or another user can overcome these errors. */
-const FINAL_STATUSES = [400, 401, 403]
+/** Repeating a denied request would fill the audit log. Any other error may depend on state. */
+const FINAL_STATUSES = [401, 403]
 
 type ChangeRoute = { [N in RouteName]: ResponseOf<N> extends Change ? N : never }[RouteName]
 
