@@ -32,6 +32,18 @@ describe('kafka/config/alter', () => {
     assert.deepEqual([notesFor('10.0.0.1:5').length, notesFor('localhost:5').length], [0, 1])
   })
 
+  it('rejects a connection limit that leaves no address to undo it from', () => {
+    const [limit, overrides] = ['max.connections.per.ip', 'max.connections.per.ip.overrides']
+    const isRejected = (current: Record<string, string>, one: ReturnType<typeof change>) =>
+      'error' in
+      alterIncrementally('brokerDefault', new Map(Object.entries(current)), [one], settings)
+    const allowed = { [overrides]: '10.0.0.1:5' }
+    assert.ok(isRejected({}, change(limit, '0')))
+    assert.ok(isRejected({ ...allowed, [limit]: '0' }, change(overrides, null, OPERATION.delete)))
+    assert.ok(!isRejected(allowed, change(limit, '0')))
+    assert.ok(!isRejected({}, change(limit, '1')))
+  })
+
   it('appends to and subtracts from lists', () => {
     const append = change('cleanup.policy', 'compact', OPERATION.append)
     assert.deepEqual(alter({}, append), new Map([['cleanup.policy', 'delete,compact']]))

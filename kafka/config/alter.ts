@@ -228,11 +228,25 @@ function checked(
   if (complaint !== undefined) return { error: INVALID_CONFIG, message: complaint }
   const invalid = kind === 'clientMetrics' ? checkSubscription(changes) : undefined
   if (invalid !== undefined) return { error: INVALID_REQUEST, message: invalid }
+  if ((kind === 'broker' || kind === 'brokerDefault') && blocksEveryone(changes, next, settings)) {
+    const message = `${PER_IP}=0 would reject every client, because ${PER_IP_OVERRIDES} is empty`
+    return { error: INVALID_REQUEST, message }
+  }
   if (kind === 'group') {
     const bounds = checkGroup(next, settings) ?? checkShareTopics(current, next, settings)
     if (bounds !== undefined) return { error: INVALID_CONFIG, message: bounds }
   }
   return changes
+}
+
+const PER_IP = 'max.connections.per.ip'
+const PER_IP_OVERRIDES = 'max.connections.per.ip.overrides'
+
+/** Whether no client could connect after the changes, not even to undo them. */
+function blocksEveryone(changes: Changes, next: Overrides, settings: Settings): boolean {
+  if (!changes.has(PER_IP) && !changes.has(PER_IP_OVERRIDES)) return false
+  const after = (name: string) => next.get(name) ?? (changes.has(name) ? null : settings.raw(name))
+  return Number(after(PER_IP) ?? 1) === 0 && elements(after(PER_IP_OVERRIDES)).length === 0
 }
 
 function checkOne(kind: ResourceKind, name: string, value: string | null): Refused | undefined {
