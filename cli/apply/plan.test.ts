@@ -41,6 +41,7 @@ describe('cli/apply: the file and its plan', () => {
       ['topics:\n  __consumer_offsets: {}', /line 2: .*manages/],
       ['roles:\n  a:\n    grants: [{ allow: [all], resource: cluster, name: x }]', /line 3: /],
       ['users:\n  a:\n    grants: [{ deny: [read], resource: topic, name: a*b }]', /line 3: /],
+      ['users:\n  User:a: {}', /line 2: .*prefix/],
       ['', /line 1: the file is empty/],
     ] as const) {
       assert.throws(() => parse(text), expected, text)
@@ -56,6 +57,19 @@ describe('cli/apply: the file and its plan', () => {
   it('gives a queue on Kafka no setting that only Odradek has', () => {
     const { newTopics } = planOf(parse('queues: { q: {} }'), EMPTY, { self: 'me', isKafka: true })
     assert.deepEqual(newTopics, [{ name: 'q', settings: { 'cleanup.policy': 'delete' } }])
+  })
+
+  it("lets the listed dead-letter topic of a queue take that queue's dead letters", () => {
+    const text = 'queues: { q: {} }\ntopics: { q.dlq: {}, r.dlq: {} }'
+    const enabled = { 'errors.deadletterqueue.group.enable': 'true' }
+    assert.deepEqual(plan(text, {}).newTopics.slice(0, 2), [
+      { name: 'q.dlq', settings: enabled },
+      { name: 'r.dlq' },
+    ])
+    for (const settings of [enabled, {}]) {
+      const topics = new Map([['q.dlq', { partitions: 1, replicas: 1, settings }]])
+      assert.deepEqual(plan(text, { topics }).alteredTopics, [])
+    }
   })
 
   it('derives prefixes from prefixes', () => {

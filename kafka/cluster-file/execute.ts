@@ -71,10 +71,11 @@ export async function execute(
   // A denial comes first, so that no allowance ever applies without it.
   const newAcls = plan.newAcls.toSorted((one, other) => one.permissionType - other.permissionType)
   for (const chunk of chunksOf(newAcls, ACLS_PER_REQUEST)) await addAcls(requests, chunk)
+  // A user loses its password before its denials.
+  for (const user of [...plan.removedPasswords, ...plan.removedUsers])
+    await deleteUser(requests, user)
   const removed = plan.removedAcls.toSorted(
     (one, other) => other.permissionType - one.permissionType,
   )
   for (const chunk of chunksOf(removed, ACLS_PER_REQUEST)) await removeAcls(requests, chunk)
-  for (const user of [...plan.removedPasswords, ...plan.removedUsers])
-    await deleteUser(requests, user)
 }

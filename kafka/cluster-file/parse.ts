@@ -83,6 +83,7 @@ function checkNames(file: ClusterFile, fail: Fail): void {
   }
   for (const section of ['users', 'roles'] as const) {
     for (const [name, { grants = [] }] of Object.entries(file[section] ?? {})) {
+      if (/^(User|Role):/.test(name)) fail([section, name], 'write the name without this prefix')
       for (const [at, grant] of (grants as readonly Partial<PlainGrant>[]).entries()) {
         const path = [section, name, 'grants', at]
         if (grant.host !== undefined && !isAclHost(grant.host))

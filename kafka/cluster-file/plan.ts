@@ -12,8 +12,9 @@ import {
   type Resource,
 } from '../../base/security/acls.ts'
 import { Authorizer, ROLE } from '../../base/security/authorizer.ts'
+import { deadLetterNamesOf } from '../../libraries/client/admin/queue-settings.ts'
 import type { QuotaChanges, QuotaEntity } from '../../libraries/client/admin/types.ts'
-import { QUEUE_ENABLE } from '../config/topic-log-config.ts'
+import { DEAD_LETTERS_ENABLE, QUEUE_ENABLE } from '../config/topic-log-config.ts'
 import type { ClusterFile, TopicEntry, UserEntry, Values } from './cluster-file.ts'
 import { aclsOfGrant, membership } from './grants.ts'
 import { type ClusterState, quotaKey } from './state.ts'
@@ -86,8 +87,18 @@ function changesOf(present: Values, wanted: Values): Changes {
 function topicsPlanOf(file: ClusterFile, state: ClusterState, { isKafka }: PlanOptions) {
   const { topics = {}, queues = {} } = file
   const marks = isKafka ? { 'cleanup.policy': 'delete' } : { [QUEUE_ENABLE]: 'true' }
+  const ofQueues = new Set(
+    Object.keys(queues).flatMap((one) => Object.values(deadLetterNamesOf(one))),
+  )
+  // An existing topic without the setting has another purpose, whatever its name.
+  const takesDeadLetters = (name: string) =>
+    ofQueues.has(name) &&
+    (!state.topics.has(name) || state.topics.get(name)!.settings[DEAD_LETTERS_ENABLE] === 'true')
   const declared = [
-    ...Object.entries(topics).map(([name, entry]) => ({ name, ...entry })),
+    ...Object.entries(topics).map(([name, entry]) => {
+      if (!takesDeadLetters(name)) return { name, ...entry }
+      return { name, ...entry, settings: { [DEAD_LETTERS_ENABLE]: 'true', ...entry.settings } }
+    }),
     ...Object.entries(queues).map(([name, entry]) => {
       return { name, ...entry, settings: { ...entry.settings, ...marks } }
     }),
