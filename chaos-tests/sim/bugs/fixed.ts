@@ -148,14 +148,14 @@ export const FIXED_BUGS: readonly Bug[] = [
     name: 'a follower derives the epochs of a compacted log from its batches',
     file: 'storage/log/write/appender.ts',
     mutation: never,
-    test: 'chaos-tests/sim/scenarios/compacted-epochs.slow.test.ts',
+    test: 'chaos-tests/sim/scenarios/compacted-epochs.suite.ts',
   },
   {
     id: 'ack-unsaved-epochs',
     name: 'a follower joins the ISR before it has saved the epochs of a gap',
     file: 'storage/log/write/syncer.ts',
     mutation: never,
-    test: 'chaos-tests/sim/scenarios/compacted-epochs.slow.test.ts',
+    test: 'chaos-tests/sim/scenarios/compacted-epochs.suite.ts',
   },
   {
     id: 'read-swapped-path',

@@ -3,7 +3,7 @@ import { always, type Bug, never, omit, replaceWith, rewrite, value } from '../m
 import { BACKUP, CORRUPTION, DISKS, TIER, TOMBSTONES } from './detectors.ts'
 
 const JOURNAL = 'storage/log/journal/journal.test.ts'
-const OPERATOR = 'storage/log/store/operator-acts.slow.test.ts'
+const OPERATOR = 'storage/log/store/operator-acts.suite.ts'
 const REPAIRED = 'storage/log/repair/repaired-state.test.ts'
 const DEFERRED = 'storage/log/write/recent-batches.test.ts'
 
