@@ -119,7 +119,7 @@ export async function apply(
     throw new UserError(`the file would make ${counted(count, 'change')}`, EXIT.drifted)
   }
   const { clusterId } = await cluster.metadata([])
-  // The passwords of a development cluster go when it is created anew.
+  // A development cluster gets new passwords when it is recreated.
   if (format !== undefined) {
     for (const user of plan.newUsers) expectReplaceable(options.dir, user, clusterId)
   }

@@ -3,7 +3,6 @@ import type { Measured } from './harness/benchmark.ts'
 
 /** The Node.js version of the container image. */
 export const HEADLINE_NODE = 26
-export const HEADLINE_RUNS = 3
 export const HEADLINE_SECONDS = 8
 
 type Row = readonly [label: string, benchmark: string, figure: string]

@@ -24,10 +24,11 @@ import type { BenchmarkContext, Measured, System } from './harness/benchmark.ts'
 import { calibrate } from './harness/measure.ts'
 import { fillPageCache, flushPageCache } from './harness/page-cache.ts'
 import { repeat } from './harness/repeat.ts'
-import { HEADLINE_NODE, HEADLINE_RUNS, HEADLINE_SECONDS, headlineTable } from './headlines.ts'
+import { HEADLINE_NODE, HEADLINE_SECONDS, headlineTable } from './headlines.ts'
 import { latencyPlot } from './latency-plot.ts'
 import { GROUPS } from './wide/wide.ts'
 
+const RUNS = 3
 const HELP = `Usage: npm run bench -- [NAME or prefix...] [flags]
 
   --headlines      Measure the README's table, beside Kafka and on Node.js ${HEADLINE_NODE}
@@ -37,7 +38,7 @@ const HELP = `Usage: npm run bench -- [NAME or prefix...] [flags]
   --node MAJOR     Run Odradek on this version of Node.js, which is installed from npm
   --only-peer      Run against the peer only
   --seconds S      Duration of each run (default: 4, or ${HEADLINE_SECONDS} with --headlines)
-  --runs N         Repetitions of each benchmark (default: 3, or ${HEADLINE_RUNS} with --headlines)
+  --runs N         Repetitions of each benchmark (default: ${RUNS})
   --faults N       Faults per failover benchmark (default: 20 kills, 10 freezes, 10 restarts)
   --scale X        Multiply the number of applications in a churn benchmark (default: 1)
   --heap MB        Heap of each node in a churn benchmark (default: 512)
@@ -113,7 +114,7 @@ function parseFlags() {
     benchmarks: selectBenchmarks({ prefixes: positionals, hasHeadlines, isShort }),
     seconds: isShort ? 1 : Number(values.seconds ?? (hasHeadlines ? HEADLINE_SECONDS : 4)),
     warmSeconds: isShort ? 0.5 : 1.5,
-    runs: isShort ? 1 : Number(values.runs ?? (hasHeadlines ? HEADLINE_RUNS : 3)),
+    runs: isShort ? 1 : Number(values.runs ?? RUNS),
     fillsPageCache: !isShort && values['fresh-memory'] !== true && process.platform === 'linux',
     faults: isShort ? 1 : numberOf(values.faults),
     churn: {
