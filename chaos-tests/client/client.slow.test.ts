@@ -89,8 +89,12 @@ describe('odradek/client', () => {
     await f.client.consume(parsed(input), { group: f.group }, ({ value }) => jobs.add({ ...value }))
     await eventually('it has failed', async () => (await jobs.deadLetters()).length === 1)
     await jobs.replay({ handler: pass })
+    await f.client.consumeBatches(parsed(input), { group: `${f.group}-batches` }, ({ records }) =>
+      pass(records[0]!.value!),
+    )
+    await eventually('the batch is copied', async () => (await f.readAll(output)).length === 3)
     const values = (await f.readAll(output)).map(({ value }) => value)
-    assert.deepEqual(values, [row, row])
+    assert.deepEqual(values, [row, row, row])
   })
 
   it('rejects options for an admin method that takes none', async () => {

@@ -12,7 +12,15 @@ import { ByteWriter } from '../../libraries/schemas/bytes.ts'
 import { parseSchema } from '../../libraries/schemas/formats.ts'
 import { parseJson, printJson, scaledBy } from '../../libraries/schemas/json-text.ts'
 import { InvalidValueError } from '../../libraries/schemas/schema.ts'
-import { app, type Codec, json, string, topic } from '../../libraries/streams/app.ts'
+import {
+  app,
+  type Codec,
+  json,
+  type Stream,
+  session,
+  string,
+  topic,
+} from '../../libraries/streams/app.ts'
 import { driver } from '../../libraries/streams/testing/driver.ts'
 
 type Row = { readonly n: number | bigint }
@@ -50,6 +58,19 @@ const inApp =
     const d = driver(app('values', (t) => void build(t)))
     await d.send(raw('rows'), 'k', text)
     await d.send(raw('in'), 'k', text)
+    return d.read(raw('out')).at(-1)!.value!
+  }
+
+/** The row comes first, and enough other decimals follow that unused ones are discarded. */
+const amongOthers =
+  <V>(build: (stream: Stream<string, Row>) => Stream<string, V>): Path =>
+  async (text) => {
+    const d = driver(app('values', (t) => void build(t.stream(input!)).to(out as never)))
+    await d.send(raw('in'), 'k', text)
+    for (let at = 0; at < 3; at++) {
+      const others = Array.from({ length: 20 }, (_, index) => `${at}.${index}1234567890123456789`)
+      await d.send(raw('in'), 'k', `{"n":0,"others":[${others}]}`)
+    }
     return d.read(raw('out')).at(-1)!.value!
   }
 
@@ -132,6 +153,43 @@ const PATHS: Record<string, Path> = {
       .map(() => 0)
       .lookup(t.table('rows', rows!), (_, row) => copy(row))
       .to(out!),
+  ),
+  'a copy of the state of a handler': amongOthers((stream) =>
+    stream.each('keep', { state: json<Row>(), emits: json<Row>() }, (row, c) => {
+      c.state.set(copy(c.state.get() ?? row))
+      c.emit(copy(c.state.get()!))
+    }),
+  ),
+  reduce: amongOthers((stream) => stream.reduce('first', copy).updates()),
+  'an aggregate that is changed in place': amongOthers((stream) =>
+    stream
+      .aggregate('all', {
+        init: () => ({ all: [] as Row[] }),
+        add(sum, { n }) {
+          sum.all.push({ n })
+          return sum
+        },
+      })
+      .updates(),
+  ),
+  'a session': amongOthers((stream) =>
+    stream
+      .window(session('1h', { grace: '1h' }))
+      .aggregate('first', {
+        init: () => ({}),
+        add: (sum, { n }) => ({ n, ...sum }),
+        merge: (a, b) => ({ ...b, ...a }),
+      })
+      .updates()
+      .keyBy('by', () => 'k', string),
+  ),
+  'a grouped table': inApp((t) =>
+    t
+      .table('rows', rows!)
+      .groupBy('by', () => 'all', string)
+      .aggregate('all', { init: () => ({}), add: (_, row) => copy(row), subtract: () => ({}) })
+      .updates()
+      .to(out as never),
   ),
   CSV: ofCsv,
   '--key-field': (text) =>

@@ -19,7 +19,7 @@ import type { Batch, Consumer } from '../types.ts'
 import type { Attempt } from './attempt.ts'
 import type { Claim } from './claim.ts'
 import { Dispatcher, type DispatcherOptions } from './dispatcher.ts'
-import { handling } from './handled-value.ts'
+import { handling, handlingAll } from './handled-value.ts'
 import { placesOf } from './listener.ts'
 import { type ConsumeArguments, type ConsumePlan, planOf } from './plan.ts'
 import { Subscription } from './subscription.ts'
@@ -160,7 +160,7 @@ function handlerOf(plan: ConsumePlan, subscription: Subscription): DispatcherOpt
       group,
       instanceId,
     })
-    return handler(batch, context)
+    return handlingAll(records, () => handler(batch, context))
   }
 }
 

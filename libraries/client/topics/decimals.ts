@@ -11,8 +11,20 @@ const DEPTH_MAX = 64
 export const STRINGS_AND_NUMBERS = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 const EXPONENT = /[eE][+-]?\d+/y
 
+/** A collection with fewer decimals than this keeps those that its value no longer has. */
+const COLLECTED_MIN = 32
+
+/** The long decimals of a value. A spelling of null means that the number is printed as usual. */
+interface Source {
+  readonly hasDigits: boolean
+  /** Returns undefined if the number is not from this source. */
+  digitsOf(value: number, path: readonly string[]): string | null | undefined
+  /** Lists the spellings by `looseKeyOf`. */
+  spellings(): Iterable<readonly [key: string, text: string | null]>
+}
+
 /** The JSON of a decoded value, with its long decimals. */
-class Document {
+class Document implements Source {
   readonly #text: string
   /** The long decimals of each number, if printing would change any of them. */
   #decimals: ReadonlyMap<number, readonly string[]> | undefined
@@ -31,16 +43,26 @@ class Document {
     return this.#decimals !== NONE
   }
 
-  /** Returns undefined if the number is not from this document. */
   digitsOf(value: number, path: readonly string[]): string | null | undefined {
     const texts = this.hasDigits ? this.#decimals!.get(value) : undefined
     if (texts === undefined) return undefined
-    // So many digits are no coincidence, wherever the number is. Any other is found by its place.
-    if (texts.length === 1 && String(Math.abs(value)).length > LONG_DIGITS)
+    if (texts.length === 1 && isDistinctive(value))
       return isChangedByPrinting(texts[0]!) ? texts[0] : null
     this.#spellings ??= this.#findSpellings()
     const key = keysOf(value, path).find((one) => this.#spellings!.has(one))
     return key === undefined ? undefined : this.#spellings.get(key)
+  }
+
+  *spellings(): Iterable<readonly [string, string | null]> {
+    if (!this.hasDigits) return
+    let hasOthers = false
+    for (const value of this.#decimals!.keys()) {
+      if (isDistinctive(value)) yield [String(value), this.digitsOf(value, []) ?? null]
+      else hasOthers = true
+    }
+    if (!hasOthers) return
+    this.#spellings ??= this.#findSpellings()
+    yield* this.#spellings
   }
 
   #findSpellings(): Map<string, string | null> {
@@ -64,6 +86,43 @@ class Document {
   }
 }
 
+/** The long decimals of the many values from which an aggregate or a batch is made. */
+class Collection implements Source {
+  readonly hasDigits = true
+  readonly #spellings = new Map<string, string | null>()
+  #sizeMax = COLLECTED_MIN
+
+  digitsOf(value: number, path: readonly string[]): string | null | undefined {
+    return this.#spellings.get(looseKeyOf(value, path.at(-1)))
+  }
+
+  spellings(): Iterable<readonly [string, string | null]> {
+    return this.#spellings
+  }
+
+  add(source: Source): void {
+    for (const [key, text] of source.spellings()) this.#spellings.set(key, text)
+  }
+
+  /** Whenever the collection has doubled, returns a copy with only the numbers of `value`. */
+  trimmedTo(value: object): Collection {
+    if (this.#spellings.size <= this.#sizeMax) return this
+    const trimmed = new Collection()
+    const parts = new Set([value])
+    let count = 0
+    for (const part of parts) {
+      for (const [name, one] of Object.entries(part)) {
+        count++
+        if (isObject(one) && !ArrayBuffer.isView(one)) parts.add(one)
+        const text = typeof one === 'number' && this.digitsOf(one, [name])
+        if (text) trimmed.#spellings.set(looseKeyOf(one, name), text)
+      }
+    }
+    trimmed.#sizeMax += 2 * count
+    return trimmed
+  }
+}
+
 const NONE: ReadonlyMap<number, readonly string[]> = new Map()
 
 /** A constructor that returns its argument lets a subclass add a private field to any object. */
@@ -75,28 +134,24 @@ const Existing = function (value: object) {
 
 /** A program cannot see the field, and it costs a fraction of an entry in a WeakMap. */
 class Sources extends Existing {
-  readonly #documents: readonly Document[]
+  #sources: readonly Source[] = []
 
-  constructor(value: object, documents: readonly Document[]) {
-    super(value)
-    this.#documents = documents
-  }
-
-  static of(value: unknown): readonly Document[] | undefined {
+  static of(value: unknown): readonly Source[] | undefined {
     if (!isObject(value)) return undefined
-    return #documents in value ? value.#documents : ofFrozen?.get(value)
+    return #sources in value ? value.#sources : ofFrozen?.get(value)
   }
 
-  static set(value: object, documents: readonly Document[]): void {
-    if (Object.isExtensible(value)) new Sources(value, documents)
+  static set(value: object, sources: readonly Source[]): void {
+    if (#sources in value) value.#sources = sources
+    else if (Object.isExtensible(value)) new Sources(value).#sources = sources
     else {
       ofFrozen ??= new WeakMap()
-      ofFrozen.set(value, documents)
+      ofFrozen.set(value, sources)
     }
   }
 }
 
-let ofFrozen: WeakMap<object, readonly Document[]> | undefined
+let ofFrozen: WeakMap<object, readonly Source[]> | undefined
 let isActive = false
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null
@@ -140,6 +195,22 @@ export function inheritDigits<T>(result: T, first: unknown, second?: unknown): T
   return result
 }
 
+/**
+ * Gives an aggregate the digits of its predecessor and of the added value, or of that value's
+ * parts, and returns it. The time and memory do not grow with the number of added values.
+ */
+export function collectDigits<T>(result: T, before: unknown, added: unknown): T {
+  if (!isActive || !isObject(result) || result === added) return result
+  const earlier = Sources.of(before) ?? []
+  const parts = Sources.of(added) === undefined && isObject(added) ? Object.values(added) : [added]
+  const sources = [...earlier, ...parts.flatMap((one) => Sources.of(one) ?? [])]
+  if (!sources.some((one) => one.hasDigits)) return result
+  const collection = earlier[0] instanceof Collection ? earlier[0] : new Collection()
+  for (const source of sources) if (source !== collection) collection.add(source)
+  Sources.set(result, [collection.trimmedTo(result)])
+  return result
+}
+
 /** Encodes as if no value had digits, for hashes that must not depend on where a value is from. */
 export function withoutDigits<T>(codec: { encode(value: T): Uint8Array }, value: T): Uint8Array {
   const wasActive = isActive
@@ -163,13 +234,19 @@ export function hasDigits(value: unknown, depth = 0): boolean {
 /** Returns the original text of a number at `path`, to which the objects in `parents` lead. */
 export function digitsOf(value: number, path: readonly string[], parents: readonly object[]) {
   for (let at = parents.length - 1; at >= 0; at--) {
-    for (const document of Sources.of(parents[at]) ?? []) {
-      const digits = document.digitsOf(value, path.slice(at))
+    for (const source of Sources.of(parents[at]) ?? []) {
+      const digits = source.digitsOf(value, path.slice(at))
       if (digits !== undefined) return digits
     }
   }
   return null
 }
+
+/** Two such numbers are not equal by chance, so a program may move one to any other field. */
+const isDistinctive = (value: number): boolean => String(Math.abs(value)).length > LONG_DIGITS
+
+const looseKeyOf = (value: number, name: string | undefined): string =>
+  isDistinctive(value) ? String(value) : `${value} ${name}`
 
 /** A number is found by its path, or else by its name. */
 function keysOf(value: number, path: readonly string[]): string[] {

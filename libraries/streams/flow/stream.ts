@@ -2,6 +2,7 @@
  * The streams DSL. Key and value types are inferred from the topics through each operator, so that
  * invalid combinations do not compile.
  */
+
 import { UserError } from '../../../base/errors.ts'
 import { checkOptionNames } from '../../../base/option-names.ts'
 import { type Duration, durationMs } from '../../client/options/duration.ts'
@@ -15,6 +16,7 @@ import {
   storedCodecOf,
   storedJson,
 } from '../../client/topics/codec.ts'
+import { collectDigits } from '../../client/topics/decimals.ts'
 import { withSortedProperties } from '../../client/topics/own-key.ts'
 import { checkTopicName, type Target, type Topic } from '../../client/topics/topic.ts'
 import { Dataflow, deadLetterOf } from '../graph/dataflow.ts'
@@ -722,11 +724,13 @@ export class Flow {
   }
 
   /** Wraps an aggregation function, so that a result that cannot be stored fails its record. */
-  #guarded<F extends Fold>(name: string, fold: F, codec: AnyCodec): F {
+  #guarded<F extends Fold & Partial<SessionFold>>(name: string, fold: F, codec: AnyCodec): F {
     const guard = new ValueGuard(storedCodecOf(codec))
     this.guards.set(name, guard)
-    const add: Join = (sum, value, key) => guard.check(fold.add(sum, value, key), key)
-    return Object.create(fold, { add: { value: add } }) as F
+    const add: Join = (sum, value, key) =>
+      guard.check(collectDigits(fold.add(sum, value, key), sum, value), key)
+    const merge: Join = (a, b, key) => collectDigits(fold.merge!(a, b, key), a, b)
+    return Object.create(fold, { add: { value: add }, merge: { value: fold.merge && merge } }) as F
   }
 
   /** Builds `count`, `reduce` and `aggregate`, which differ in their initial value. */

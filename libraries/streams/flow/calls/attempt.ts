@@ -46,6 +46,8 @@ export class Attempt {
   /** The value of the record that is being handled. */
   value: unknown
   #isOver = false
+  /** The state that the handler has read, whose long decimals a copy keeps. */
+  #state: unknown
 
   constructor(
     handler: Handler,
@@ -76,14 +78,11 @@ export class Attempt {
       get: () => {
         const codec = this.#codec()
         if (this.change === null) return undefined
-        if (this.change !== undefined) return codec.decode(Buffer.from(this.change))
-        const text = this.#handler.stateOf(this.#id)
-        if (text === undefined) return undefined
-        const state = decoded({ name: this.#handler.name, value: codec }, text)
-        return unrounded(this.#handler.rounded, state, this.value)
+        this.#state = this.change ? codec.decode(Buffer.from(this.change)) : this.#stored(codec)
+        return this.#state
       },
       set: (value) => {
-        const bytes = this.#codec().encode(inheritDigits(value, this.value))
+        const bytes = this.#codec().encode(inheritDigits(value, this.value, this.#state))
         this.#handler.checkState(this.#id, bytes)
         this.change = bytes
       },
@@ -116,7 +115,7 @@ export class Attempt {
     if (options !== undefined) checkOptionNames('send()', options, SEND_OPTIONS)
     const record = {
       key: to.key === undefined || key === null ? null : to.key.encode(key),
-      value: value === null ? null : to.value.encode(inheritDigits(value, this.value)),
+      value: value === null ? null : to.value.encode(inheritDigits(value, this.value, this.#state)),
       timestampMs: options?.timestampMs ?? this.timestampMs,
       headers: options?.headers ?? this.headers ?? [],
     }
@@ -131,7 +130,14 @@ export class Attempt {
     this.#expectRunning('emit')
     if (!hasStream)
       throw new Error(`${name} has no stream; add an option such as { emits: json() }`)
-    this.emitted.push([inheritDigits(value, this.value), this.moment.deferred()])
+    this.emitted.push([inheritDigits(value, this.value, this.#state), this.moment.deferred()])
+  }
+
+  #stored(codec: Codec<unknown>): unknown {
+    const { name, rounded } = this.#handler
+    const text = this.#handler.stateOf(this.#id)
+    if (text === undefined) return undefined
+    return unrounded(rounded, decoded({ name, value: codec }, text), this.value)
   }
 
   #codec(): Codec<unknown> {
