@@ -93,6 +93,7 @@ describe('schemas: the work for a JSON Schema', () => {
           json,
         )
       load(json).check(treeOf({ a: 1 }))
+      assert.ok(load(json).acceptsPlain(treeOf({ a: 1 })))
       assert.throws(() => load(json).check(treeOf({})), { code: 'invalid_value' })
     }
   })
@@ -112,7 +113,9 @@ describe('schemas: the work for a JSON Schema', () => {
         const schema = load(json)
         for (const wrap of [inObject, inArray]) {
           const document = nested(DEPTH, random.pick([{}, [], [1, 1], { tag: 2 }, 1]), wrap)
-          verdicts.add(accepts(schema, metered(document, json)))
+          const isValid = accepts(schema, metered(document, json))
+          verdicts.add(isValid)
+          assert.equal(schema.acceptsPlain(metered(document, json)), isValid)
         }
       }
       assertCovered(verdicts.size === 2, 'some documents are valid, and some are not')

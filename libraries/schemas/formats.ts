@@ -17,7 +17,6 @@ import { JsonSchema, withNumbers } from './json/load.ts'
 import { jsonTemplate } from './json/template.ts'
 import {
   expectJson,
-  isPlainJson,
   type JsonObject,
   parseJson,
   parseNative,
@@ -283,9 +282,11 @@ class Json implements ParsedSchema {
   encode(output: ByteWriter, value: unknown, { style }: ValueOptions): void {
     const text = style === 'json' ? printJson(value) : printNative(value)
     if (text === undefined) throw new InvalidValueError('cannot be written as JSON')
-    const isPlain = isPlainJson(value)
-    if (!isPlain && style !== 'json') expectJson(value)
-    this.#schema.check(isPlain ? value : parseNative(text))
+    if (!this.#schema.acceptsPlain(value)) {
+      if (style !== 'json') expectJson(value)
+      const document = parseNative(text)
+      if (!this.#schema.acceptsPlain(document)) this.#schema.check(document)
+    }
     output.text(hasDigits(value) && style === 'native' ? printExactJson(value, VALUE) : text)
   }
 
@@ -298,6 +299,7 @@ class Json implements ParsedSchema {
     }
     if (style !== 'native') return parseJson(text)
     const plain: unknown = JSON.parse(text)
+    if (this.#schema.acceptsPlain(plain)) return withDigits(plain, text)
     const document = parseNative(text, plain)
     this.#schema.check(document)
     return withDigits(document === plain ? document : withNumbers(document, this.#schema), text)

@@ -2,12 +2,12 @@
  * Generates the functions that build the object of a record or a message, and that take it apart.
  * V8 accesses a property quickly only where the source names it, which a closure cannot do.
  *
- * This is the only code that is generated from a schema. A generated function does nothing but call
- * one closure for each field.
+ * A generated function does nothing but call one closure for each field.
  *
  * Invariant: nothing of a schema enters the source except the names of fields, through `literal`.
  */
 import type { ByteReader, ByteWriter } from './bytes.ts'
+import { generate, literal } from './generate.ts'
 import { own, put } from './properties.ts'
 import { InvalidValueError } from './schema.ts'
 
@@ -33,19 +33,6 @@ export interface WritePart<S> {
   /** Replaces the reading of the property. */
   readonly get: ((source: Data) => unknown) | undefined
   readonly write: Write<S>
-}
-
-/** A JSON string is a JavaScript string with the same value, whatever it contains. */
-const literal = (name: string): string => JSON.stringify(name)
-
-let generatedCount = 0
-
-/** Returns the function in `source`, which knows each of `parts` as a constant such as `part0`. */
-function generate<T>(source: string, parts: readonly unknown[], helpers: Data): T {
-  const constants = parts.map((_, at) => `const part${at} = parts[${at}]`)
-  // V8 would share the code of two equal sources, and could then not inline the parts of either.
-  const body = [`'use strict' // ${++generatedCount}`, ...constants, `return ${source}`].join('\n')
-  return new Function('parts', ...Object.keys(helpers), body)(parts, ...Object.values(helpers))
 }
 
 /** Returns a function that calls the parts in their order, and collects their results. */

@@ -122,6 +122,12 @@ export class JsonSchema {
       throw new InvalidValueError(`does not match the schema at ${problem}`)
   }
 
+  /** Whether `check` would pass, and `isPlainJson` holds for the value. */
+  acceptsPlain(value: unknown): boolean {
+    this.checkUsable()
+    return this.#validator.acceptsPlain(value)
+  }
+
   /** Like `check`, but returns the place and the problem. */
   failureOf(document: unknown): Located | undefined {
     return this.#validator.failureOf(document)

@@ -4,7 +4,7 @@ import { Ajv2020 } from 'ajv/dist/2020.js'
 import { assertCovered, SEED, shortOrLong } from '../../../base/testing/test-run.ts'
 import { parseSchema } from '../formats.ts'
 import { serialize } from '../history.ts'
-import type { JsonObject } from '../json-text.ts'
+import { isPlainJson, type JsonObject, printNative } from '../json-text.ts'
 import { Choices, HOSTILE_TEXTS } from '../testing/choices.ts'
 import { JsonCases } from '../testing/json-cases.ts'
 import { dateOf } from '../times.ts'
@@ -14,8 +14,14 @@ import { JsonSchema } from './load.ts'
 const NATIVE = { style: 'native' } as const
 
 const load = (json: unknown) => new JsonSchema(JSON.stringify(json), [])
-const accepts = (schema: JsonSchema, document: unknown) =>
-  schema.accepts(schema.root as JsonObject, document)
+
+/** Returns the verdict of the rules, with which the generated function must agree. */
+function accepts(schema: JsonSchema, document: unknown) {
+  const isValid = schema.accepts(schema.root as JsonObject, document)
+  const what = printNative([schema.root, document])
+  assert.equal(schema.acceptsPlain(document), isValid && isPlainJson(document), what)
+  return isValid
+}
 
 const DRAFTS = ['draft-04', 'draft-06', 'draft-07', 'draft/2019-09', 'draft/2020-12'].map(
   (one) => `https://json-schema.org/${one}/schema`,
@@ -220,6 +226,31 @@ describe('schemas/json/validate', () => {
       assertCovered(verdicts.size === 2, 'some documents are valid, and some are not')
     })
   }
+
+  it('gives the same verdicts on the fast path, which takes only what JSON keeps', () => {
+    const random = new Choices(`${SEED}`)
+    const odd = [2 ** 60, 1n, Number.NaN, undefined, new Date(0), new Set(), { toJSON: () => 1 }]
+    const spoiled = (one: unknown): unknown => {
+      const names = one instanceof Object ? Object.keys(one) : []
+      if (names.length === 0) return random.pick(odd)
+      const name = random.pick(names)
+      const part = spoiled((one as JsonObject)[name])
+      return Array.isArray(one)
+        ? one.with(Number(name), part)
+        : { ...(one as object), [name]: part }
+    }
+    const wide = Object.fromEntries(Array.from({ length: 30 }, (_, at) => [`p${at}`, LIST]))
+    for (let count = shortOrLong(150, 3000); count > 0; count--) {
+      const cases = new JsonCases(random, HOSTILE_TEXTS)
+      const json = cases.schema(random.oneIn(2), []) as JsonObject
+      const properties = { ...wide, ...(json['properties'] as object) }
+      const schema = load(random.oneIn(3) ? { ...json, properties } : json)
+      for (const document of Array.from({ length: 30 }, () => cases.document())) {
+        accepts(schema, document)
+        assert.equal(schema.acceptsPlain(spoiled(document)), false)
+      }
+    }
+  })
 
   it('requires a property whose name is empty', () => {
     for (const json of [{ required: [''] }, { dependencies: { a: [''] } }]) {

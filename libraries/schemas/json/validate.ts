@@ -10,6 +10,7 @@
  */
 
 import { isObject, type JsonObject, printNative } from '../json-text.ts'
+import { type Accept, acceptorOf } from './acceptor.ts'
 import {
   areEqual,
   codePointsIn,
@@ -159,6 +160,7 @@ export class Validator {
   readonly #root: JsonNode
   readonly #references: References
   #junctions: ReadonlySet<JsonObject> | undefined
+  #accept: Accept | undefined
   /** Branches also fail in valid documents, so only a second pass looks for the right problem. */
   #isExplaining = false
   /** What the current pass has found out about the parts of its document. */
@@ -176,6 +178,21 @@ export class Validator {
     return (document) => {
       const found = this.#locate(rule, document)
       return found && `#${found.path.map(pointerTo).join('')}: ${found.problem}`
+    }
+  }
+
+  /** Whether a document is valid, and `isPlainJson` holds for it. This is the fast path. */
+  acceptsPlain(document: unknown): boolean {
+    this.#accept ??= acceptorOf(this.#root, {
+      references: this.#references,
+      hasJunctions: this.#junctionsOf().size > 0,
+      ruleOf: (node) => this.#ruleOf(node),
+    })
+    this.#isExplaining = false
+    try {
+      return this.#accept(document, 0)
+    } finally {
+      this.#endPass()
     }
   }
 
@@ -200,17 +217,25 @@ export class Validator {
     try {
       return rule.check(document)
     } finally {
-      this.#results = undefined
-      this.#duplicates = undefined
+      this.#endPass()
     }
+  }
+
+  #endPass(): void {
+    this.#results = undefined
+    this.#duplicates = undefined
+  }
+
+  #junctionsOf(): ReadonlySet<JsonObject> {
+    this.#junctions ??= junctionsOf(this.#root, this.#references)
+    return this.#junctions
   }
 
   #ruleOf(node: JsonNode): Rule {
     if (!isObject(node)) return node === false ? this.#never : this.#always
     const compile = (kind: number) => {
       const check = this.#checkOf(node, kind)
-      this.#junctions ??= junctionsOf(this.#root, this.#references)
-      return check !== undefined && this.#junctions.has(node) ? this.#remembering(check) : check
+      return check !== undefined && this.#junctionsOf().has(node) ? this.#remembering(check) : check
     }
     return this.#rules.getOrInsertComputed(node, () => new Rule(compile))
   }
