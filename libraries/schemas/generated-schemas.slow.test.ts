@@ -97,6 +97,29 @@ describe('schemas/generated-schemas', () => {
     }
   })
 
+  it('reads any Protobuf bytes in one pass as it does in two', () => {
+    const random = new Choices(SEED)
+    const unknown = Buffer.from('00f8ff0100', 'hex')
+    const outcomeOf = (text: string, bytes: Buffer): unknown => {
+      try {
+        return codecOf('PROTOBUF', text).decode(bytes)
+      } catch (error) {
+        return String(error)
+      }
+    }
+    let before = Buffer.of(0)
+    for (const { text, encode, value } of casesOf('PROTOBUF', random)) {
+      const fields = Buffer.from(encode(value).subarray(1))
+      if (random.oneIn(2)) fields[random.below(fields.length + 1)] = random.below(256)
+      const tail = random.oneIn(2) ? [fields] : [before.subarray(1), fields]
+      before = Buffer.from(encode(value))
+      const [once, twice] = [Buffer.of(0), unknown].map((head) => Buffer.concat([head, ...tail]))
+      assert.deepEqual(outcomeOf(text, once!), outcomeOf(text, twice!), text)
+    }
+    const oneof = 'message M { oneof o { int32 a = 1; int32 b = 2; } }'
+    assert.deepEqual(outcomeOf(oneof, Buffer.from('0008011002', 'hex')), { b: 2 })
+  })
+
   it('merges the parts of a Protobuf message, and keeps the last member of a oneof', () => {
     const { encode, decode } = codecOf(
       'PROTOBUF',

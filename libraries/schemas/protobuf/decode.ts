@@ -3,13 +3,15 @@
  *
  * Fields may come in any order and may repeat, so a message is decoded in two passes. The first
  * checks the tags, and notes where the values of each field are. The second converts the values in
- * the order of the schema.
+ * the order of the schema. A decoder needs only one pass until it meets a message that is not in
+ * that order.
  */
 import { ByteReader, floatIn, narrowed, VARINT_BYTES_MAX } from '../bytes.ts'
 import { type Data, objectReader, type ReadObject, type ReadPart } from '../objects.ts'
 import { hide, put } from '../properties.ts'
 import type { Style } from '../schema.ts'
 import { Typed } from '../typed.ts'
+import { type Convert, inOrderReader, type ReadField } from './in-order.ts'
 import { hasSpecialForm, isStructPart, toStandardJson } from './standard-json.ts'
 import {
   camelCase,
@@ -120,6 +122,7 @@ export class MessageDecoder {
   readonly #fieldCount: number
   readonly #headerSize: number
   readonly #build: ReadObject
+  #readInOrder: ReadObject | undefined
 
   /** `writer` is the version of the message with which the bytes were written. */
   static of(message: Message, style: Style, writer: Message): MessageDecoder {
@@ -133,6 +136,7 @@ export class MessageDecoder {
     const oneofs = new Map<string, number>()
     const placeOf = (oneof: string) =>
       oneofs.getOrInsert(oneof, HEAD_SIZE * fields.length + oneofs.size)
+    const byOneof = Map.groupBy(fields, ({ oneof }) => oneof)
     const parts = fields.map((field, at) => {
       const oneof = field.oneof === undefined ? 0 : placeOf(field.oneof)
       this.#slots.getOrInsert(field.number, {
@@ -142,7 +146,8 @@ export class MessageDecoder {
         oneof,
       })
       const written = (writer !== message && fieldOf(writer, field.number)) || field
-      return partOf(message, field, written, style, HEAD_SIZE * at)
+      const members = field.oneof === undefined ? [] : byOneof.get(field.oneof)!
+      return partOf(message, field, written, style, HEAD_SIZE * at, members)
     })
     const lowCount = fields.reduce(
       (max, { number }) => Math.max(max, Math.min(number + 1, LOW_NUMBERS)),
@@ -152,6 +157,8 @@ export class MessageDecoder {
     this.#fieldCount = fields.length
     this.#headerSize = HEAD_SIZE * fields.length + oneofs.size
     this.#build = objectReader(parts)
+    if (parts.every(({ inOrder }) => inOrder !== undefined))
+      this.#readInOrder = objectReader(parts.map((one) => ({ ...one, read: one.inOrder! })))
   }
 
   /** Skips unknown fields. An absent field is left out if it has presence, or else is zero. */
@@ -168,6 +175,24 @@ export class MessageDecoder {
   /** Reads what is left of the input. It must be called from within `decode`. */
   read(input: ByteReader, depth: number): Data {
     if (depth > DEPTH_MAX) throw new Error(`the data has more than ${DEPTH_MAX} levels`)
+    const { offset, end } = input
+    if (this.#readInOrder !== undefined) {
+      const { top } = stack
+      try {
+        const data = this.#readInOrder(input, depth + 1)
+        if (input.offset === end) return data
+      } catch {
+        // The two passes report the error, unless a later occurrence replaces the bad value.
+      }
+      this.#readInOrder = undefined
+      stack.top = top
+      input.offset = offset
+      input.end = end
+    }
+    return this.#readInAnyOrder(input, depth)
+  }
+
+  #readInAnyOrder(input: ByteReader, depth: number): Data {
     const frame = reserve(this.#headerSize)
     const { notes, top } = stack
     let at = frame
@@ -274,9 +299,6 @@ function defaultOf(field: Field, style: Style): unknown {
   return floatIn(style, Number(token.replace(/inf$/, 'Infinity')))
 }
 
-/** Reads what is left of the input as one value of a field. */
-type Convert = (input: ByteReader, depth: number) => unknown
-
 function converterOf(message: Message, field: Field, written: Field, style: Style): Convert {
   const { target } = field
   if (target?.kind !== 'message') return scalarReaderOf(field, style)
@@ -296,27 +318,29 @@ function partOf(
   written: Field,
   style: Style,
   head: number,
-): ReadPart {
+  oneof: readonly Field[],
+): ReadPart & { readonly inOrder?: ReadField | undefined } {
   const isValue = style === 'json' && message.fullName === JSON_VALUE
   const name = isValue ? camelCase(field.name) : field.name
   const convert = converterOf(message, field, written, style)
   const isList = field.label === 'repeated'
   const hasZero = isList || message.isMapEntry || !hasPresence(field, message)
-  let read: ReadPart['read']
+  let absent: ReadField = () => undefined
+  let read: ReadField
   if (isList) read = (field.form === 'map' ? mapReader : listReader)(head, convert)
   else {
-    const absent = hasZero
+    absent = hasZero
       ? zeroReader(field, style, convert)
       : defaultReader(message, field, style, name)
     read = (field.target?.kind === 'message' ? messageReader : lastReader)(head, convert, absent)
   }
   const fit = fitOf(message, field, written)
   if (fit !== undefined) read = fitting(head, fit, read)
-  if (field.extendee === undefined) return { name, isOptional: !hasZero, read }
-  return { name: undefined, isOptional: true, read: extensionReader(head, name, read) }
+  if (field.extendee !== undefined)
+    return { name: undefined, isOptional: true, read: extensionReader(head, name, read) }
+  if (fit !== undefined || isValue) return { name, isOptional: !hasZero, read }
+  return { name, isOptional: !hasZero, read, inOrder: inOrderReader(field, convert, absent, oneof) }
 }
-
-type ReadField = ReadPart['read']
 
 /** The last occurrence of a field applies, unless its value is a message. */
 const lastReader =
