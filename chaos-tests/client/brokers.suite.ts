@@ -16,6 +16,7 @@ import { attemptTests } from './testing/attempts.ts'
 import { completenessTests } from './testing/completeness.ts'
 import { groupTests, handlerTests } from './testing/consuming.ts'
 import { historyTests, resumeTests, tableTests } from './testing/current-state.ts'
+import { feedTests } from './testing/feeds.ts'
 import { eventually, fixture, range } from './testing/fixture.ts'
 import { failureTests, positionTests, programTests } from './testing/guarantees.ts'
 import { lostResponseTests } from './testing/lost-responses.ts'
@@ -70,6 +71,7 @@ for (const peer of ['odradek', 'kafka'] satisfies Peer[]) {
     describe('positions', () => positionTests(brokers))
     describe('completeness', () => completenessTests(brokers))
     describe('tables', () => tableTests(brokers))
+    describe('feeds', () => feedTests(brokers))
     describe('the history of a key', () => historyTests(brokers))
     describe('resumed reads', () => resumeTests(brokers))
     describe('failures', () => failureTests(brokers))

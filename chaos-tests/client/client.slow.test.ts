@@ -9,6 +9,7 @@ import { queue } from '../../libraries/queue/queue.ts'
 import { startCluster, type TestCluster } from '../../testing/cluster.ts'
 import { completenessTests } from './testing/completeness.ts'
 import { historyTests, resumeTests, tableTests } from './testing/current-state.ts'
+import { feedTests } from './testing/feeds.ts'
 import { eventually, fixture, range, sorted } from './testing/fixture.ts'
 import { positionTests, programTests } from './testing/guarantees.ts'
 import { lostResponseTests } from './testing/lost-responses.ts'
@@ -29,6 +30,7 @@ describe('odradek/client', () => {
   describe('positions', () => positionTests(brokers))
   describe('completeness', () => completenessTests(brokers))
   describe('tables', () => tableTests(brokers))
+  describe('feeds', () => feedTests(brokers))
   describe('the history of a key', () => historyTests(brokers))
   describe('resumed reads', () => resumeTests(brokers))
   describe('programs', () => programTests(brokers))

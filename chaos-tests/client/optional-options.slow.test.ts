@@ -83,6 +83,8 @@ describe('an optional option', () => {
       assert.equal(value, 1)
       break
     }
+    const feed = await client.feed(numbers, unset('FeedOptions'))
+    assert.equal((await feed.follow('a', unset('FollowOptions')).next()).value?.value, 1)
   })
 
   it('can be undefined in a queue', async () => {

@@ -19,5 +19,8 @@ describe('odradek/client: a user with only Read', () => {
     const open = (name: string) => client.table(topic(name, { key: string, value: string }))
     await assert.rejects(open('team.events'), /needs a compacted topic/)
     assert.equal((await open('team.rows')).size, 0)
+    const rows = topic('team.rows', { key: string, value: string })
+    await (await client.table(rows, { ttl: '1h' })).sync()
+    await client.feed(rows)
   })
 })

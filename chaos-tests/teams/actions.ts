@@ -254,6 +254,7 @@ export function callsOf(target: Target, client: Client): Action[] {
       for await (const _ of client.read(input, { until: 'latest' })) break
     },
     table: () => client.table(input),
+    feed: () => client.feed(input).then((feed) => feed.close()),
     transactional: () => client.transactional(group).transaction((one) => one.send(input, record)),
   }
   const ofQueue: Calls<Queue<string>> = {

@@ -32,7 +32,7 @@ export const PURPOSES = {
     ],
   },
   read: {
-    description: 'Read a topic without a group, as `read`, `table` and `sql` do',
+    description: 'Read a topic without a group, as `read`, `table`, `feed` and `sql` do',
     fields: {},
     needs: [['topic', 'NAME', 'read', 'describeConfigs']],
   },

@@ -13,6 +13,7 @@ import { type ConsumerDeps, startConsumer } from './consume/group-consumer.ts'
 import { KeyHistories } from './consume/key-history.ts'
 import { read } from './consume/read.ts'
 import { ClientError, SendError } from './errors.ts'
+import { openFeed } from './feed/feed.ts'
 import type { Host } from './options/host.ts'
 import type { Child } from './parent.ts'
 import type { Partitioner } from './partitioner.ts'
@@ -126,6 +127,9 @@ export class ConnectedClient implements Client {
 
   readonly table: Client['table'] = (topic, options = {}) =>
     openTable(this.#consumerDeps, topic, options)
+
+  readonly feed: Client['feed'] = (topic, options = {}) =>
+    openFeed(this.#consumerDeps, topic, options)
 
   readonly transactional = (
     id: string,

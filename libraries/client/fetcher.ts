@@ -286,10 +286,19 @@ export class Fetcher {
    * Looks up the earliest or latest offset, or the offset for a timestamp (-1 if there is none).
    * Throws KafkaError or ClientError.
    */
-  offset(topic: string, partition: number, at: StartAt | number): Promise<number> {
+  async offset(topic: string, partition: number, at: StartAt | number): Promise<number> {
+    return (await this.offsets(topic, [partition], at))[0]!
+  }
+
+  /** Like `offset`, with one request for each leader. */
+  offsets(topic: string, partitions: readonly number[], at: StartAt | number): Promise<number[]> {
     return persist(this.#cluster, this.#deadlineMs(), async () => {
       try {
-        return await this.#askOffset(topic, partition, at)
+        const leaders = await Promise.all(partitions.map((one) => this.#cluster.leader(topic, one)))
+        const byLeader = Map.groupBy(partitions, (_, index) => leaders[index]!.leaderId)
+        const asked = [...byLeader].map(([id, led]) => this.#askOffsets(id, topic, led, at))
+        const found = new Map((await Promise.all(asked)).flat())
+        return partitions.map((partition) => found.get(partition)!)
       } catch (error) {
         this.#cluster.suspect(topic)
         throw error
@@ -297,21 +306,22 @@ export class Fetcher {
     })
   }
 
-  async #askOffset(topic: string, partition: number, at: StartAt | number): Promise<number> {
-    const { leaderId } = await this.#cluster.leader(topic, partition)
-    const connection = await this.#cluster.leaderNode(leaderId, [{ topic, partition }])
-    const lookup = {
-      topic,
-      partitions: [partition],
-      at,
-      isReadCommitted: this.#isolationLevel === 1,
-    }
+  async #askOffsets(
+    leaderId: number,
+    topic: string,
+    partitions: readonly number[],
+    at: StartAt | number,
+  ): Promise<[partition: number, offset: number][]> {
+    const places = partitions.map((partition) => ({ topic, partition }))
+    const connection = await this.#cluster.leaderNode(leaderId, places)
+    const lookup = { topic, partitions, at, isReadCommitted: this.#isolationLevel === 1 }
     const { timeoutMs } = this.#cluster.options
     const asked = connection.request(listOffsets, listOffsetsBody(lookup), timeoutMs)
-    const response = await this.#fromLeader(connection, asked, leaderId, [{ topic, partition }])
-    const [found] = listedOffsets(lookup, response)
-    if (typeof found === 'number') return found
-    throw found
+    const response = await this.#fromLeader(connection, asked, leaderId, places)
+    return listedOffsets(lookup, response).map((found, index) => {
+      if (typeof found === 'number') return [partitions[index]!, found]
+      throw found
+    })
   }
 
   /** Waits for a leader's response, giving up if leadership has moved. */

@@ -62,6 +62,8 @@ export interface Client extends Sender {
   read<K, V>(topic: Topic<K, V>, options?: ReadOptions<NoInfer<K>>): Records<K, V>
   /** Loads a compacted topic into memory, and keeps it current. */
   table<K, V>(topic: Topic<K, V>, options?: TableOptions): Promise<Table<K, V>>
+  /** Reads a topic once for the whole process, and keeps its recent records for followers. */
+  feed<K, V>(topic: Topic<K, V>, options?: FeedOptions): Promise<Feed<K, V>>
   /** Returns a producer for transactions. Its first one fences earlier producers with this ID. */
   transactional(id: string, options?: TransactionalOptions): TransactionalProducer
   /** Closes the consumers, then waits for pending sends and transactions, and disconnects. */
@@ -191,6 +193,8 @@ export interface Records<K, V> extends AsyncGenerator<ConsumerRecord<K, V>, void
 export interface TableOptions {
   /** The table fails if its rows take more memory. Default: a quarter of the heap limit. */
   readonly maxBytes?: number | undefined
+  /** A row is deleted this long after its record's timestamp. Default: never. */
+  readonly ttl?: Duration | undefined
 }
 
 export interface TableRow<K, V> {
@@ -216,6 +220,41 @@ export interface Table<K, V> {
   /** Yields the present rows, and then the changes. A slow loop gets a key's latest value only. */
   watch(options?: { signal?: AbortSignal | undefined }): AsyncGenerator<TableRow<K, V>, void>
   lag(): TableLag
+  /** Resolves when the table has every record that was acknowledged before the call. */
+  sync(options?: { signal?: AbortSignal | undefined }): Promise<void>
+  close(): Promise<void>
+  [Symbol.asyncDispose](): Promise<void>
+}
+
+export interface FeedOptions {
+  /** How long a record is kept. Default: 10 minutes. */
+  readonly keep?: Duration | undefined
+  /** The oldest records are dropped early beyond this. Default: a quarter of the heap limit. */
+  readonly maxBytes?: number | undefined
+}
+
+export interface FollowOptions {
+  /** The `position` of the last record that was received. Default: yield all that are kept. */
+  readonly after?: string | null | undefined
+  /** Ends the iteration with the signal's reason. */
+  readonly signal?: AbortSignal | undefined
+}
+
+export interface FeedRecord<K, V> extends ConsumerRecord<K, V> {
+  readonly key: K
+  /** Identifies the record in every feed of its topic. It fits the ID of a server-sent event. */
+  readonly position: string
+}
+
+/** The recent committed records of a topic, by key. */
+export interface Feed<K, V> {
+  /** Resolves when the feed is closed, and rejects if it fails. Its followers end likewise. */
+  readonly done: Promise<void>
+  /**
+   * Yields a key's kept records and then its new ones, without a gap or a repeat. Throws UserError
+   * with the code 'missing' if the feed no longer has `after`, or the next record of a slow loop.
+   */
+  follow(key: K, options?: FollowOptions): AsyncGenerator<FeedRecord<K, V>, void>
   close(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
 }

@@ -11,6 +11,7 @@ import { CHURN_BENCHMARKS } from './churn/churn.ts'
 import { BULK_BENCHMARKS } from './cluster/bulk.ts'
 import { DELIVERY_BENCHMARKS } from './cluster/delivery.ts'
 import { FAILOVER_BENCHMARKS } from './cluster/failover.ts'
+import { FEED_BENCHMARKS } from './cluster/feed.ts'
 import { KEYED_BENCHMARKS } from './cluster/keyed.ts'
 import { manyReplicasBenchmark } from './cluster/many-replicas.ts'
 import { PERF_TOOLS_BENCHMARKS } from './cluster/perf-tools.ts'
@@ -30,6 +31,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   ...PERF_TOOLS_BENCHMARKS,
   ...DELIVERY_BENCHMARKS,
   ...KEYED_BENCHMARKS,
+  ...FEED_BENCHMARKS,
   ...BULK_BENCHMARKS,
   ...QUEUE_BENCHMARKS,
   ...FAILOVER_BENCHMARKS,

@@ -41,6 +41,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
 /** Patterns for the standard output of the examples that exit by themselves. */
 const OUTPUTS: Readonly<Record<string, RegExp>> = {
   'recent.mts': /^(?=.*^ann \/home$)(?=.*^bob \/shop$)/ms,
+  'follow.mts': /^Hello\nworld$/m,
   'plans.mts': /^pro$/m,
   'events.mjs': /^\{ type: 'deleted', value: \{ id: 1 \} \}$/m,
   'schemas.mjs': /^\{ amount: 120 \}$/m,

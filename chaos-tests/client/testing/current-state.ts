@@ -188,6 +188,73 @@ export function tableTests(brokers: () => string): void {
     await f.client.admin.deleteTopics([rows])
     await assert.rejects(large.done, /deleted/)
   })
+
+  it('drops a row when its ttl has passed, unless it is written again', async () => {
+    await using f = await fixture(brokers())
+    const month = { 'cleanup.policy': 'compact,delete', 'retention.ms': `${30 * 86_400_000}` }
+    const rows = await compacted(f, 3, month)
+    const send = (key: string, leftMs: number) =>
+      f.client.send(rows, { key, value: 1, timestampMs: Date.now() - 29 * 86_400_000 + leftMs })
+    await Promise.all([send('kept', 600_000), ...range(0, 500).map((at) => send(`old${at}`, -1))])
+    const table = await f.client.table(rows, { ttl: '29d', maxBytes: 2000 })
+    const mirror = mirrorOf(table)
+    await Promise.all([send('brief', 1000), send('renewed', 1000), send('renewed', 600_000)])
+    await table.sync()
+    // No call of the table makes it look at the time.
+    await eventually('the watcher sees it go', () => !mirror.rows.has('brief'))
+    for (const one of [table, await f.client.table(rows, { ttl: '29d' })])
+      assert.deepEqual([...new Map(one.entries()).keys()].sort(), ['kept', 'renewed'])
+  })
+
+  it('rejects a retention that ends before the ttl', async () => {
+    await using f = await fixture(brokers())
+    const policy = { 'cleanup.policy': 'compact,delete', 'retention.ms': '60000' }
+    const rows = await compacted(f, 1, policy)
+    await assert.rejects(f.client.table(rows), /needs a compacted topic or the option ttl/)
+    await assert.rejects(f.client.table(rows, { ttl: '61s' }), /--config retention.ms=61000/)
+    await assert.rejects(f.client.table(rows, { ttl: 0 }), /ttl must be at least/)
+    await assert.rejects(f.client.table(f.numbers, { ttl: '1s' }), /needs a compacted topic, but/)
+    const sized = await compacted(f, 1, { ...policy, 'retention.bytes': '1000000000' })
+    await assert.rejects(f.client.table(sized, { ttl: '1m' }), /--config retention.bytes=-1/)
+    await f.client.table(rows, { ttl: '1m' })
+    await f.client.table(await compacted(f, 1, { ...policy, 'retention.ms': '-1' }), { ttl: '9d' })
+    await f.client.table(await compacted(f, 1, { 'retention.ms': '60000' }), { ttl: '9d' })
+  })
+
+  it('has every acknowledged record after sync, also in an added partition', async () => {
+    await using f = await fixture(brokers())
+    const rows = await compacted(f, 1)
+    const table = await f.client.table(rows)
+    await f.client.admin.createPartitions(rows, 3)
+    await using writer = await fixture(brokers())
+    const write = async (partition: number) => {
+      for (const value of range(0, 20)) {
+        await writer.client.send(rows, { key: `k${partition}`, value, partition })
+        await table.sync()
+        assert.equal(table.get(`k${partition}`), value)
+      }
+    }
+    await Promise.all(range(0, 3).map(write))
+  })
+
+  it('waits in sync for an open transaction, but not for its own', async () => {
+    await using f = await fixture(brokers())
+    const rows = await compacted(f, 1)
+    const [table, closed] = [await f.client.table(rows), await f.client.table(rows)]
+    const [sent, end] = [gate(), gate()]
+    const committed = f.client.transactional(f.group).transaction(async (one) => {
+      await one.send(rows, { key: 'first', value: 1 }).finally(sent.open)
+      await assert.rejects(table.sync(), /would wait for its own transaction/)
+      await end.opened
+    })
+    await sent.opened
+    await f.client.send(rows, { key: 'second', value: 2 })
+    const synced = table.sync().then(() => table.size)
+    await assert.rejects(table.sync({ signal: AbortSignal.timeout(100) }), { name: 'TimeoutError' })
+    await Promise.all([assert.rejects(closed.sync(), { code: 'closed' }), closed.close()])
+    end.open()
+    assert.deepEqual(await Promise.all([synced, committed]), [2, undefined])
+  })
 }
 
 const historyOf = async (client: Client, f: Fixture, key: string) =>

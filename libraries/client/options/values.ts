@@ -10,10 +10,16 @@ export function between(name: string, value: number, min: number, max = INT_MAX)
   throw new UserError(`${name} must be an integer from ${min} to ${max}, not ${value}`)
 }
 
-/** Returns a duration in whole milliseconds that a timer can wait for. */
-export function wholeMs(name: string, duration: Duration, minMs = 0): number {
+/** Returns a duration of any length in whole milliseconds. */
+export function spanMs(name: string, duration: Duration, minMs: number): number {
   const ms = Math.ceil(durationMs(duration))
   if (ms < minMs) throw new UserError(`${name} must be at least ${minMs} ms, not ${duration}`)
+  return ms
+}
+
+/** Returns a duration in whole milliseconds that a timer can wait for. */
+export function wholeMs(name: string, duration: Duration, minMs = 0): number {
+  const ms = spanMs(name, duration, minMs)
   if (ms <= INT_MAX) return ms
   throw new UserError(`${name} must be at most 24 days, not ${duration}`)
 }

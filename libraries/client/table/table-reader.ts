@@ -1,4 +1,4 @@
-/** Reads whole compacted topics, for `client.table` and the global tables of streams. */
+/** Reads all partitions of topics, for tables, feeds and the global tables of streams. */
 
 import { UserError } from '../../../base/errors.ts'
 import { commandOf } from '../../../base/shell-command.ts'
@@ -12,6 +12,10 @@ export interface TableReaderOptions extends Omit<FetcherOptions, 'startAt' | 'is
   readonly topics: readonly string[]
   /** The subject of error messages, such as 'a global table'. */
   readonly what: string
+  /** How long the rows must be retained, or Infinity. Undefined if the caller has no such option. */
+  readonly ttlMs?: number
+  /** Skips the records before this time. The topics then need not be compacted. */
+  readonly sinceMs?: number
   /** Called after each poll, also without records. */
   readonly apply: (records: readonly ConsumedRecord[]) => Promise<void>
 }
@@ -38,7 +42,8 @@ export class TableReader {
    */
   async catchUp(lookup = this.fetcher): Promise<void> {
     await this.#assign()
-    for (const topic of this.#options.topics) await this.#checkCompacted(topic)
+    const { topics, sinceMs } = this.#options
+    if (sinceMs === undefined) for (const topic of topics) await this.#checkCompacted(topic)
     const ends = await Promise.all(
       this.fetcher.positions().map((one) => lookup.offset(one.topic, one.partition, 'latest')),
     )
@@ -61,28 +66,53 @@ export class TableReader {
 
   /** Adds the partitions that are not being read yet. */
   async #assign(): Promise<void> {
+    const { topics, sinceMs } = this.#options
     const known = this.fetcher.positions()
-    const added: { topic: string; partition: number }[] = []
-    for (const topic of this.#options.topics) {
+    const added: { topic: string; partition: number; offset: number | undefined }[] = []
+    for (const topic of topics) {
       const { length } = (await this.#cluster.topic(topic)).partitions
       const from = known.filter((one) => one.topic === topic).length
-      for (let partition = from; partition < length; partition++) added.push({ topic, partition })
+      // A partition that is added later is read whole, whatever its timestamps are.
+      const starts = from > 0 || sinceMs === undefined ? [] : await this.#since(topic, length)
+      for (let partition = from; partition < length; partition++)
+        added.push({ topic, partition, offset: starts[partition] })
     }
     if (added.length === 0) return
     await this.fetcher.assign([...known, ...added])
   }
 
+  async #since(topic: string, count: number): Promise<number[]> {
+    const partitions = Array.from({ length: count }, (_, partition) => partition)
+    // In this order, a record that arrives between the lookups is not skipped.
+    const ends = await this.fetcher.offsets(topic, partitions, 'latest')
+    const found = await this.fetcher.offsets(topic, partitions, this.#options.sinceMs!)
+    return found.map((offset, at) => (offset === -1 ? ends[at]! : Math.min(offset, ends[at]!)))
+  }
+
   /** The table has no changelog, so a start would not find the rows that retention deletes. */
   async #checkCompacted(topic: string): Promise<void> {
+    const { what, ttlMs } = this.#options
     const policy = await topicSetting(this.#cluster, topic, 'cleanup.policy')
     if (policy === 'compact' || policy === undefined) return
-    const flags = ['--config', 'cleanup.policy=compact']
-    throw new UserError(
-      `${this.#options.what} needs a compacted topic, but ${topic} has cleanup.policy=${policy}. ` +
-        'Write any deleted rows again after you run: ' +
-        commandOf('npx odradek topic alter', [topic], flags),
-      1,
-      { code: 'conflict' },
-    )
+    const conflict = (text: string, ...settings: string[]) => {
+      const flags = settings.flatMap((setting) => ['--config', setting])
+      const command = commandOf('npx odradek topic alter', [topic], flags)
+      const remedy = `Write any deleted rows again after you run: ${command}`
+      return new UserError(`${text}. ${remedy}`, 1, { code: 'conflict' })
+    }
+    if (!policy.includes('compact') || (ttlMs ?? Infinity) === Infinity) {
+      const or = policy.includes('compact') && ttlMs !== undefined ? ' or the option ttl' : ''
+      const text = `${what} needs a compacted topic${or}, but ${topic} has cleanup.policy=${policy}`
+      throw conflict(text, 'cleanup.policy=compact')
+    }
+    for (const [setting, needed] of [
+      ['retention.ms', ttlMs!],
+      ['retention.bytes', -1],
+    ] as const) {
+      const limit = Number((await topicSetting(this.#cluster, topic, setting)) ?? -1)
+      if (limit < 0 || (needed > 0 && limit >= needed)) continue
+      const text = `${topic} has ${setting}=${limit}, which can delete rows before their ttl ends`
+      throw conflict(text, `${setting}=${needed}`)
+    }
   }
 }
