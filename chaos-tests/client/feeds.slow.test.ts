@@ -110,7 +110,7 @@ describe('odradek/client: feeds', () => {
     const stop = new AbortController()
     const aborted = take(behind, 'k0', 1, { after, signal: stop.signal })
     const rest = take(behind, 'k0', 1, { after })
-    await sleep(1000)
+    await sleep(1000) // The followers must neither fail nor yield.
     stop.abort(new Error('enough'))
     await assert.rejects(aborted, /enough/)
     cluster.setPaused('late', false)
@@ -128,7 +128,7 @@ describe('odradek/client: feeds', () => {
     const follower = feed.follow('k0')
     const after = (await follower.next()).value!.position
     cluster.setPaused('late', true)
-    await sleep(1000)
+    await sleep(1000) // The pending fetch ends without a record.
     await f.fill(1, 2, 1)
     await eventually('it is deleted', async () => (await f.readAll(f.numbers)).length === 0)
     await f.fill(2, 3, 1)
@@ -182,7 +182,7 @@ describe('odradek/client: sync', () => {
     const producer = f.client.transactional(f.group)
     for (const value of range(0, 10)) {
       await producer.transaction((one) => one.send(rows, { key: `k${value}`, value }))
-      await sleep(20)
+      await sleep(20) // The marker is written, and the cluster is idle again.
       const idleMs = await timed(() => table.sync())
       assert.ok(idleMs <= 2 * roundTripMs, `${idleMs} ms, with round trips of ${roundTripMs} ms`)
       const abort = producer.transaction(async (one) => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { delay } from '../../base/clock.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { until } from '../../base/testing/until.ts'
-import { bytes, connect, topic } from '../../libraries/client/client.ts'
+import { bytes, connect, string, topic } from '../../libraries/client/client.ts'
 import type { Codec } from '../../libraries/client/topics/codec.ts'
 import { queue } from '../../libraries/queue/queue.ts'
 import { avro, schemaRegistry } from '../../libraries/schemas/schemas.ts'
@@ -45,10 +45,13 @@ describe('odradek/schemas', () => {
         { name: 'n', type: 'long' },
         { name: 's', type: 'string', default: '' },
       )
-      await client.admin.createTopics(['t', 'dead'], { partitions: 1 })
+      await client.admin.createTopics(['t', 'f', 'dead'], { partitions: 1 })
       await client.send(topic('t', { value: bytes }), { value: idFrame(99) })
       await client.send(topic('t', { value: old }), [{ value: { n: 1 } }, { value: { n: 2 } }])
+      await client.send(topic('f', { key: string, value: old }), { key: 'a', value: { n: 5 } })
       await other.nodes[0]!.kill()
+      const feed = await client.feed(topic('f', { key: string, value }))
+      const followed = feed.follow('a').next()
       const [seen, jobs]: [unknown[], unknown[]] = [[], []]
       const options = { group: 'g', from: 'earliest', deadLetter: 'dead' } as const
       await client.consume(topic('t', { value }), options, (record) => void seen.push(record.value))
@@ -75,6 +78,7 @@ describe('odradek/schemas', () => {
         { n: 3, attempt: 1 },
         { n: 4, s: '', attempt: 1 },
       ])
+      assert.deepEqual((await followed).value?.value, { n: 5, s: '' })
       const dead = []
       for await (const one of client.read(topic('dead', { value: bytes }), { until: 'latest' })) {
         dead.push(one.value)

@@ -12,7 +12,7 @@ export interface TableReaderOptions extends Omit<FetcherOptions, 'startAt' | 'is
   readonly topics: readonly string[]
   /** The subject of error messages, such as 'a global table'. */
   readonly what: string
-  /** How long the rows must be retained, or Infinity. Undefined if the caller has no such option. */
+  /** How long the rows must be retained, or Infinity. Undefined for a caller without a TTL. */
   readonly ttlMs?: number
   /** Skips the records before this time. The topics then need not be compacted. */
   readonly sinceMs?: number
