@@ -5,7 +5,6 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { SimRandom } from '../../base/sim/random.ts'
 import { assertCovered, SEED } from '../../base/testing/test-run.ts'
 import { createPartitions } from '../../base/wire/messages/37-create-partitions.ts'
-import { UNSCHEDULE } from '../../base/wire/messages/1000-queue-jobs.ts'
 import { readQueueSettings } from '../../libraries/client/admin/queue-settings.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { writeConfigs } from '../../libraries/client/admin/setup.ts'
@@ -159,7 +158,7 @@ describe('odradek/queue: controls', () => {
         all.ask(q.adder.schedule(name, { everyMs: 3_600_000 }, job(key), 'one'))
       for (const name of ['first', 'second', 'first']) await declare(name, 'a')
       await assert.rejects(declare('first', 'c'), { code: 'conflict', message: /unschedule/ })
-      await all.ask(q.adder.remove(UNSCHEDULE, 'second'))
+      await all.ask(q.adder.unschedule('second'))
       for (const name of ['first', 'second']) await declare(name, 'c')
       assert.equal((await all.ask(q.inspect().schedules())).length, 2)
     }))

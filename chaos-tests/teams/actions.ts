@@ -258,7 +258,7 @@ export function callsOf(target: Target, client: Client): Action[] {
     transactional: () => client.transactional(group).transaction((one) => one.send(input, record)),
   }
   const ofQueue: Calls<Queue<string>> = {
-    cancel: ['of-a'],
+    cancel: [{ key: 'k' }],
     unschedule: ['of-a'],
     add: [WRITTEN, { delay: '1h' }],
     schedule: ['of-a', { cron: '0 0 29 2 *' }, WRITTEN],

@@ -1,21 +1,39 @@
 /** The handler and required ACLs of QueueJobs. */
 import {
+  AWAIT,
+  FINISH,
   OPERATIONS_MAX,
+  OUTCOME,
+  type QueueJobsRequest,
   queueJobs as schema,
   sizeOf,
 } from '../../base/wire/messages/1000-queue-jobs.ts'
 import { isFailure, SHARE_GROUPS_DISABLED } from '../share-ports.ts'
 import { defineApi, type Failure } from './define.ts'
 
+/** The operations that a reader of the queue may send too. */
+const OF_READERS = [FINISH, OUTCOME, AWAIT]
+
+const topicIf =
+  (test: (kind: number) => boolean) =>
+  ({ topic, operations }: QueueJobsRequest) =>
+    operations.some(({ kind }) => test(kind)) ? topic : undefined
+const ofOutcomes = topicIf((kind) => kind === OUTCOME || kind === AWAIT)
+const ofWorkers = topicIf((kind) => kind === FINISH)
+
 export const queueJobs = defineApi(schema, {
   requiredAcls: {
     whole: [
       { to: 'describe', on: 'topic', name: ({ topic }) => topic },
+      { to: 'write', on: 'topic', name: topicIf((kind) => !OF_READERS.includes(kind)) },
       {
         to: 'write',
         on: 'topic',
-        name: (one) => (one.operations.length > 0 ? one.topic : undefined),
+        name: ofOutcomes,
+        or: [{ to: 'read', on: 'topic', name: ofOutcomes }],
       },
+      { to: 'read', on: 'topic', name: ofWorkers },
+      { to: 'read', on: 'group', name: ({ workerGroup }) => workerGroup ?? undefined },
       { to: 'describe', on: 'group', name: ({ countedGroup }) => countedGroup ?? undefined },
     ],
   },

@@ -19,14 +19,13 @@ import {
 } from '../../base/wire/errors.ts'
 import {
   ADD,
-  type CANCEL,
   DECLARE,
   ID_HEADER,
   type JobOperation,
-  queueJobs,
   SCHEDULE,
-  type UNSCHEDULE,
+  UNSCHEDULE,
 } from '../../base/wire/messages/1000-queue-jobs.ts'
+import { type Cancelled, cancelJobs, cancellationOf } from '../client/admin/job-cancellation.ts'
 import {
   BLANK,
   contentsOf,
@@ -36,14 +35,16 @@ import {
   performJobs,
   roundSize,
 } from '../client/admin/job-operations.ts'
+import { type AdminRequests, remoteRequests } from '../client/admin/requests.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { ClientError, contextOf, deliveryTimedOut, hasCode } from '../client/errors.ts'
 import type { ProducerRecord, TopicApproval } from '../client/producer.ts'
 import { persist } from '../client/retry.ts'
 import { Declaration } from './declaration.ts'
 import { explained } from './error-messages.ts'
-import type { AddedJob } from './job.ts'
+import type { AddedJob, Cancellation } from './job.ts'
 import { type Connection, JobProducer } from './job-producer.ts'
+import { askLeader, type JobsRequest } from './leader-requests.ts'
 import type { Terms } from './options.ts'
 
 interface Call extends JobCall {
@@ -63,7 +64,6 @@ interface Round {
 
 /** Older metadata could lack a partition that has the ID. */
 const METADATA_AGE_MS = 1000
-const FIRST_CHECK_MS = 1000
 const IMMEDIATE: Terms = { id: undefined, delayMs: 0, runAtMs: 0 }
 /** Clients that contend for an ID wait up to this long, so that one of them gets it. */
 const CONTENTION_MS = 50
@@ -159,10 +159,34 @@ export class Adder {
     await this.#declaration.require(deadlineMs, () => this.#call(operation, true, deadlineMs))
   }
 
-  async remove(kind: typeof CANCEL | typeof UNSCHEDULE, id: string): Promise<boolean> {
+  async unschedule(name: string): Promise<boolean> {
+    return (await this.#remove({ ...BLANK, kind: UNSCHEDULE, id: name })).existed
+  }
+
+  async cancel(id: string): Promise<Cancellation> {
+    const { existed, aborted } = await this.#remove(cancellationOf(id, this.#random))
+    return existed && (aborted ? 'aborted' : 'removed')
+  }
+
+  #remove(operation: JobOperation): Promise<JobOutcome> {
     const deadlineMs = this.#deadlineMs
-    const call = () => this.#call({ ...BLANK, kind, id }, true, deadlineMs)
-    return (await this.#declaration.follow(call)).existed
+    return this.#declaration.follow(() => this.#call(operation, true, deadlineMs))
+  }
+
+  /** A leader may have to read a long backlog, which must not hold up the jobs of other keys. */
+  async cancelKey(key: string): Promise<Cancelled> {
+    const cluster = this.#cluster
+    const round: Round = { deadlineMs: this.#deadlineMs }
+    const send = ({ body }: { body: JobsRequest }) => askLeader(cluster, body, 'cancel', () => body)
+    const requests: AdminRequests = {
+      ...remoteRequests(cluster),
+      send: send as AdminRequests['send'],
+      retried: (attempt) => this.#retried(round, attempt),
+    }
+    await this.flush()
+    return cancelJobs(requests, this.#topic, { key }, { random: this.#random }).catch((error) => {
+      throw this.#explained(error)
+    })
   }
 
   /** Resolves when all earlier calls have settled. */
@@ -173,6 +197,11 @@ export class Adder {
   async close(): Promise<void> {
     await this.flush()
     this.#producer.close()
+  }
+
+  /** How long a call is retried during an outage. */
+  get timeoutMs(): number {
+    return this.#producer.deliveryTimeoutMs
   }
 
   /** The deadline of a call that is made now. */
@@ -270,20 +299,12 @@ export class Adder {
     operations: JobOperation[],
     round: Round,
   ): Promise<(JobOutcome | Error)[]> {
-    const cluster = this.#cluster
-    const topic = this.#topic
-    const places = [{ topic, partition }]
-    const { leaderId } = await cluster.leader(topic, partition)
-    const connection = await cluster.leaderNode(leaderId, places, 'jobs')
-    if (round.isExpired) throw deliveryTimedOut()
-    const asked = connection.request(
-      queueJobs,
-      { topic, partition, operations },
-      cluster.options.timeoutMs,
-    )
-    const isElsewhere = () => cluster.isLedElsewhere(leaderId, places)
-    const watch = { firstLookMs: FIRST_CHECK_MS, looks: 1, isElsewhere }
-    return outcomesOf(places[0]!, operations, await cluster.waitFor(connection, asked, watch))
+    const place = { topic: this.#topic, partition }
+    const response = await askLeader(this.#cluster, place, 'jobs', () => {
+      if (round.isExpired) throw deliveryTimedOut()
+      return { operations }
+    })
+    return outcomesOf(place, operations, response)
   }
 
   async #retried<R>(round: Round, attempt: () => Promise<R>): Promise<R> {
@@ -303,7 +324,7 @@ export class Adder {
 
   #explained(cause: Error): unknown {
     if (cause instanceof ClientError && cause.code === 'unsupported') {
-      const text = 'job IDs, delays and schedules need an Odradek cluster'
+      const text = 'job IDs, delays, schedules and cancellations need an Odradek cluster'
       return new UserError(`${text} (${cause.message})`, 1, { code: 'unsupported', cause })
     }
     if (!hasCode(cause, [...OF_USER.keys()])) return explained(cause, this.#cluster, this.#topic)

@@ -1,13 +1,13 @@
 /** What a handler is told about its job. The costly parts are created only if they are used. */
 
-import { ID_HEADER, RECEIPT_HEADER } from '../../base/wire/messages/1000-queue-jobs.ts'
+import { ID_HEADER, KEEP_HEADER, RECEIPT_HEADER } from '../../base/wire/messages/1000-queue-jobs.ts'
 import type { Delivery } from '../client/share/locks.ts'
 import type { Codec } from '../client/topics/codec.ts'
 import type { JobContext } from './job.ts'
 
 /** The header of a job that has its own timeout, in milliseconds. */
 export const TIMEOUT_HEADER = 'odradek.timeout'
-const OWN_HEADERS = [ID_HEADER, RECEIPT_HEADER, TIMEOUT_HEADER]
+const OWN_HEADERS = [ID_HEADER, KEEP_HEADER, RECEIPT_HEADER, TIMEOUT_HEADER]
 
 type Headed = Pick<Delivery['record'], 'headers'>
 
@@ -21,7 +21,10 @@ export function headersOf({ headers }: Headed): Record<string, Buffer | null> {
   return Object.fromEntries(given.map(({ key, value }) => [key, value]))
 }
 
-export function decodeJob<T>(codec: Codec<T>, { value, headers }: Delivery['record']): T {
+export function decodeJob<T>(
+  codec: Codec<T>,
+  { value, headers }: Pick<Delivery['record'], 'value' | 'headers'>,
+): T {
   if (value === null) throw new Error('the record has no value')
   return codec.decodeWithHeaders ? codec.decodeWithHeaders(value, headers) : codec.decode(value)
 }

@@ -15,7 +15,7 @@ import { type Connection, JobProducer } from './job-producer.ts'
 import type { GroupPlan } from './options.ts'
 import { type BrokerSupport, prepareDeadLetters } from './setup.ts'
 
-const MESSAGE_LENGTH_MAX = 1000
+export const MESSAGE_LENGTH_MAX = 1000
 const RETRY_MS = 1000
 
 export class DeadLetterWriter {

@@ -4,6 +4,7 @@ import type { ReplayOptions, ReplayResult } from '../client/admin/types.ts'
 import type { LibraryOptions } from '../client/options/connection-options.ts'
 import type { Duration } from '../client/options/duration.ts'
 import { wholeMs } from '../client/options/values.ts'
+import type { Codec } from '../client/topics/codec.ts'
 import type { Client } from '../client/types.ts'
 
 export interface QueueOptions extends LibraryOptions {
@@ -16,12 +17,22 @@ export interface ClientQueueOptions extends Pick<QueueOptions, 'partitions'> {
   readonly client: Client
 }
 
+/** The options of a queue whose jobs have outcomes. Odradek only. */
+export interface ResultOptions<R> {
+  /** The codec for what the handler returns. */
+  readonly result: Codec<R>
+  /** How long an outcome is kept after its job has ended, from 10 s to 7 days. Default: 1 hour. */
+  readonly keepOutcomes?: Duration | undefined
+}
+
 export interface Queue<T> {
   readonly name: string
   /** Adds a job, and resolves when it is replicated. Concurrent calls are sent in batches. */
   add(job: T, options?: AddOptions): Promise<AddedJob>
-  /** Removes a delayed job. Resolves with false if there is none that is not due yet. */
-  cancel(id: string): Promise<boolean>
+  /** Cancels the unfinished job with this ID. Odradek only. */
+  cancel(id: string): Promise<Cancellation>
+  /** Cancels the unfinished jobs with this key. Later jobs of the key run as usual. */
+  cancel(jobs: { readonly key: string }): Promise<CancelledJobs>
   /** Creates or replaces a schedule, which adds `job` at each tick. Odradek only. */
   schedule(name: string, options: ScheduleOptions, job: T): Promise<void>
   /** Resolves with false if there is no such schedule. */
@@ -45,6 +56,35 @@ export interface Queue<T> {
   /** Closes the queue's workers, waits for the jobs that are being added, and disconnects. */
   close(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
+}
+
+/** A queue that has a codec for results. */
+export interface ResultQueue<T, R> extends Queue<T> {
+  add(job: T, options?: AddOptions): Promise<AddedJob & { readonly id: string }>
+  /** Starts a worker, whose handler returns the result of each job. */
+  work(options: WorkOptions<T>, handler: Handler<T, R | PromiseLike<R>>): Promise<Worker>
+  /** Waits for a job to end. Rejects with the code `missing` if the ID is unknown or expired. */
+  outcome(id: string, options?: OutcomeOptions): Promise<Outcome<R>>
+}
+
+export interface OutcomeOptions {
+  /** Ends the wait with the signal's reason. The job continues. */
+  readonly signal?: AbortSignal | undefined
+}
+
+export type Outcome<R> =
+  | { readonly status: 'completed'; readonly result: R }
+  | { readonly status: 'failed'; readonly error: string }
+  | { readonly status: 'cancelled' }
+
+/** The job was `removed` while it waited, or `aborted` while it ran. False if there was none. */
+export type Cancellation = 'removed' | 'aborted' | false
+
+export interface CancelledJobs {
+  /** The jobs that were delayed, waiting or between two attempts. */
+  readonly removed: number
+  /** The jobs that were running. */
+  readonly aborted: number
 }
 
 export interface AddOptions {
@@ -84,7 +124,7 @@ export interface Schedule {
 
 /** The position of a delayed job is that of the record that holds it until it is due. */
 export interface AddedJob extends JobId {
-  /** Set for a job with an ID or a delay. */
+  /** Set for a job with an ID, a delay or an outcome. */
   readonly id?: string
   /** True if the job was ignored. The position is then that of the unfinished job. */
   readonly isDuplicate?: boolean
@@ -143,7 +183,7 @@ export interface JobContext extends JobId {
   readonly attempt: number
   /** The ID that the job was added with or was given, by default `NAME@TIME` for a tick. */
   readonly id: string | null
-  /** Aborted when the worker loses the job's lock, or `timeout` or `closeTimeout` has passed. */
+  /** Aborted if the job is cancelled or its lock is lost, or after `timeout` or `closeTimeout`. */
   readonly signal: AbortSignal
   readonly key: string | null
   readonly headers: Readonly<Record<string, Buffer | null>>
@@ -152,7 +192,7 @@ export interface JobContext extends JobId {
 }
 
 /** Returning completes the job. Throwing `Reject` fails it, and any other error retries it. */
-export type Handler<T> = (job: T, context: JobContext) => unknown
+export type Handler<T, R = unknown> = (job: T, context: JobContext) => R
 
 export interface RateLimit {
   readonly max: number

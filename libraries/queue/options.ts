@@ -1,7 +1,12 @@
 /** Validates the options of a queue, a worker and a job. All functions throw UserError. */
 import { UserError } from '../../base/errors.ts'
 import { checkOptionNames, type OptionNames } from '../../base/option-names.ts'
-import { DELAY_MS_MAX, ID_LENGTH_MAX } from '../../base/wire/messages/1000-queue-jobs.ts'
+import {
+  DELAY_MS_MAX,
+  ID_LENGTH_MAX,
+  KEEP_HEADER,
+  KEEP_MS_MAX,
+} from '../../base/wire/messages/1000-queue-jobs.ts'
 import { durationMs } from '../client/options/duration.ts'
 import { LIBRARY_OPTIONS } from '../client/options/host.ts'
 import { between, checkFlags, text, wholeMs } from '../client/options/values.ts'
@@ -12,6 +17,7 @@ import type {
   ClientQueueOptions,
   Handler,
   QueueOptions,
+  ResultOptions,
   ScheduleOptions,
   WorkOptions,
 } from './job.ts'
@@ -74,11 +80,20 @@ export interface Plan<T> extends GroupPlan {
   readonly onCompleted: WorkOptions<T>['onCompleted']
 }
 
+/** A caller that waits must not miss the outcome because of a failover. */
+const KEEP_MS_MIN = 10_000
 const ATTEMPTS_MAX = 25
 const CONCURRENCY_MAX = 10_000
 
-const QUEUE_OPTIONS: OptionNames<QueueOptions> = { ...LIBRARY_OPTIONS, partitions: true }
-const CLIENT_QUEUE_OPTIONS: OptionNames<ClientQueueOptions> = { client: true, partitions: true }
+const OWN_OPTIONS = { partitions: true, result: true, keepOutcomes: true } as const
+const QUEUE_OPTIONS: OptionNames<QueueOptions & ResultOptions<unknown>> = {
+  ...LIBRARY_OPTIONS,
+  ...OWN_OPTIONS,
+}
+const CLIENT_QUEUE_OPTIONS: OptionNames<ClientQueueOptions & ResultOptions<unknown>> = {
+  client: true,
+  ...OWN_OPTIONS,
+}
 const ADD_OPTIONS: OptionNames<AddOptions> = {
   key: true,
   headers: true,
@@ -126,12 +141,24 @@ export function checkQueueOptions(options: QueueOptions | ClientQueueOptions): v
   if (options.partitions !== undefined) between('partitions', options.partitions, 1)
 }
 
+/** Returns how long a queue keeps outcomes, or 0 if it has no result codec. */
+export function keptMsOf({ result, keepOutcomes }: Partial<ResultOptions<unknown>>): number {
+  if (result === undefined && keepOutcomes === undefined) return 0
+  if (typeof result?.encode !== 'function') {
+    throw new UserError('a queue with outcomes needs a codec for results, as in { result: json() }')
+  }
+  const keepMs = Math.ceil(durationMs(keepOutcomes ?? '1h'))
+  if (keepMs >= KEEP_MS_MIN && keepMs <= KEEP_MS_MAX) return keepMs
+  throw new UserError(`keepOutcomes must be from 10 s to 7 days, not ${keepOutcomes}`)
+}
+
 /** Returns undefined for a job that any producer can add. */
-export function termsOf(options: AddOptions, nowMs: number): Terms | undefined {
+export function termsOf(options: AddOptions, nowMs: number, keepMs = 0): Terms | undefined {
   checkObject('the options of add()', options, "{ key: 'a' }")
   checkOptionNames('add()', options, ADD_OPTIONS)
   const { id, delay, runAt } = options
-  if (id === undefined && delay === undefined && runAt === undefined) return undefined
+  if (id === undefined && delay === undefined && runAt === undefined && keepMs === 0)
+    return undefined
   if (delay !== undefined && runAt !== undefined) {
     throw new UserError('a job can have a delay or a runAt time, but not both')
   }
@@ -172,14 +199,15 @@ export function timingOf(options: ScheduleOptions) {
   return { cron: '', timeZone: '', everyMs }
 }
 
-export function recordOf(value: Uint8Array, options: AddOptions): JobRecord {
+export function recordOf(value: Uint8Array, options: AddOptions, keepMs = 0): JobRecord {
   const { key, headers = {}, timeout } = options
   checkObject('the headers of a job', headers, "{ name: 'value' }")
   if (key !== undefined && typeof key !== 'string') {
     throw new UserError(`the key of a job must be a string, not ${String(key)}`)
   }
-  const own: AddOptions['headers'] =
-    timeout === undefined ? {} : { [TIMEOUT_HEADER]: `${wholeMs('timeout', timeout, 1)}` }
+  const own: Record<string, string> = {}
+  if (timeout !== undefined) own[TIMEOUT_HEADER] = `${wholeMs('timeout', timeout, 1)}`
+  if (keepMs > 0) own[KEEP_HEADER] = `${keepMs}`
   return {
     key: key === undefined ? null : Buffer.from(key),
     value,

@@ -7,9 +7,12 @@
  */
 import { inTime } from '../../base/clock.ts'
 import { UserError } from '../../base/errors.ts'
+import { checkOptionNames } from '../../base/option-names.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { realRandom } from '../../base/real/random.ts'
-import { CANCEL, UNSCHEDULE } from '../../base/wire/messages/1000-queue-jobs.ts'
+import { COMPLETED, FAILED, OUTCOMES_LEVEL } from '../../base/wire/messages/1000-queue-jobs.ts'
+import { notFinalized } from '../client/admin/job-operations.ts'
+import { featureLevelOf } from '../client/admin/queue-settings.ts'
 import type { ReplayOptions, ReplayResult } from '../client/admin/types.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { withHandledDigits } from '../client/consume/handled-value.ts'
@@ -20,15 +23,18 @@ import { type Host, hostOf } from '../client/options/host.ts'
 import { interruptibly } from '../client/options/signals.ts'
 import { type Parent, parentOf } from '../client/parent.ts'
 import type { ProducerRecord } from '../client/producer.ts'
-import { type Codec, jobCodecOf } from '../client/topics/codec.ts'
+import { type Codec, jobCodecOf, whenReady } from '../client/topics/codec.ts'
 import { checkTopicName } from '../client/topics/topic.ts'
 import type { Client } from '../client/types.ts'
 import { Adder } from './adder.ts'
+import { decodeJob } from './context.ts'
 import { explained } from './error-messages.ts'
 import { Inspection } from './inspection.ts'
 import type {
   AddedJob,
   AddOptions,
+  Cancellation,
+  CancelledJobs,
   ClientQueueOptions,
   DeadLetterOptions,
   DrainOptions,
@@ -38,8 +44,12 @@ import type {
   JobCounts,
   KeyFilter,
   Limit,
+  Outcome,
+  OutcomeOptions,
   Queue,
   QueueOptions,
+  ResultOptions,
+  ResultQueue,
   Schedule,
   ScheduleOptions,
   Worker,
@@ -49,11 +59,13 @@ import {
   checkObject,
   checkQueueOptions,
   idOf,
+  keptMsOf,
   planOf,
   recordOf,
   termsOf,
   timingOf,
 } from './options.ts'
+import { OutcomeWaiter } from './outcome-waiter.ts'
 import { prepareGroup, prepareQueue } from './setup.ts'
 import { QueueWorker } from './worker.ts'
 
@@ -68,6 +80,8 @@ export { bytes, json, string } from '../client/topics/codec.ts'
 export type {
   AddedJob,
   AddOptions,
+  Cancellation,
+  CancelledJobs,
   ClientQueueOptions,
   DeadLetterOptions,
   DrainOptions,
@@ -78,9 +92,13 @@ export type {
   JobCounts,
   JobId,
   KeyFilter,
+  Outcome,
+  OutcomeOptions,
   Queue,
   QueueOptions,
   RateLimit,
+  ResultOptions,
+  ResultQueue,
   Schedule,
   ScheduleOptions,
   Worker,
@@ -91,7 +109,24 @@ export { Reject, RetryAfter } from './job.ts'
 /** A process is stuck after this many lock durations without an event loop turn or a job's end. */
 const STUCK_LOCKS = 10
 
+interface Connected {
+  readonly cluster: Cluster
+  readonly adder: Adder
+  readonly waiter: OutcomeWaiter
+}
+
+/** Declares a queue whose jobs have outcomes, which any process can wait for. */
+export function queue<T, R>(
+  name: string,
+  codec: Codec<T>,
+  options: (QueueOptions | ClientQueueOptions) & ResultOptions<R>,
+): ResultQueue<T, R>
 /** Declares a queue whose jobs are stored in the topic `name`. It connects on first use. */
+export function queue<T>(
+  name: string,
+  codec: Codec<T>,
+  options: QueueOptions | ClientQueueOptions | Client,
+): Queue<T>
 export function queue<T>(
   name: string,
   codec: Codec<T>,
@@ -111,6 +146,9 @@ export function queue<T>(
 class TopicQueue<T> implements Queue<T> {
   readonly name: string
   readonly #codec: Codec<T>
+  readonly #resultCodec: Codec<unknown> | undefined
+  /** How long outcomes are kept, or 0 if the queue has none. */
+  readonly #keepMs: number
   readonly #access: Access
   readonly #partitions: number
   readonly #host: Host
@@ -118,15 +156,21 @@ class TopicQueue<T> implements Queue<T> {
   readonly #leaveParent: (() => void) | undefined
   readonly #workers = new Set<Promise<Worker>>()
   /** The connections for everything but workers, which close separately. */
-  #connection: Promise<{ readonly cluster: Cluster; readonly adder: Adder }> | undefined
+  #connection: Promise<Connected> | undefined
   #forgetSignals: (() => void) | undefined
   #closing: Promise<void> | undefined
   /** Set after the workers have closed, because their last jobs may still add others. */
   #isClosed = false
 
-  constructor(name: string, codec: Codec<T>, options: QueueOptions | ClientQueueOptions) {
+  constructor(
+    name: string,
+    codec: Codec<T>,
+    options: (QueueOptions | ClientQueueOptions) & Partial<ResultOptions<unknown>>,
+  ) {
     this.name = name
     this.#codec = jobCodecOf(codec)
+    this.#keepMs = keptMsOf(options)
+    this.#resultCodec = options.result && jobCodecOf(options.result)
     this.#partitions = options.partitions ?? -1
     if ('client' in options) {
       const parent: Parent | undefined = parentOf(options.client)
@@ -142,29 +186,60 @@ class TopicQueue<T> implements Queue<T> {
   }
 
   async add(job: T, options: AddOptions = {}): Promise<AddedJob> {
-    const terms = termsOf(options, realClock.nowMs())
-    const records = [recordOf(this.#codec.encode(withHandledDigits(job)), options)]
-    const { adder } = await this.#connected()
+    const terms = termsOf(options, realClock.nowMs(), this.#keepMs)
+    const records = [recordOf(this.#codec.encode(withHandledDigits(job)), options, this.#keepMs)]
+    const { adder, waiter } = await this.#connected()
     const send = async (sent: readonly ProducerRecord[]) => [await adder.add(sent[0]!, terms)]
-    return (await (this.#host.tracer?.send(this.name, records, send) ?? send(records)))[0]!
+    const added = (await (this.#host.tracer?.send(this.name, records, send) ?? send(records)))[0]!
+    if (this.#keepMs > 0 && options.id === undefined) waiter.onAdded(added.id!, added.partition)
+    return added
   }
 
-  async cancel(id: string): Promise<boolean> {
+  async outcome(id: string, options: OutcomeOptions = {}): Promise<Outcome<unknown>> {
+    const codec = this.#resultCodec
+    if (codec === undefined) {
+      throw new UserError(`queue ${this.name} has no outcomes; declare it with { result: json() }`)
+    }
     idOf('the ID of a job', id)
-    return (await this.#connected()).adder.remove(CANCEL, id)
+    checkObject('the options of outcome()', options, '{ signal }')
+    checkOptionNames('outcome()', options, { signal: true })
+    const { signal } = options
+    const { status, value } = await (await this.#connected()).waiter.wait(id, signal)
+    if (status === FAILED) return { status: 'failed', error: value!.toString() }
+    if (status !== COMPLETED) return { status: 'cancelled' }
+    const decode = () => decodeJob(codec, { value, headers: [] })
+    const report = (line: string) => this.#host.log(line, { event: 'queue.codec_waiting' })
+    const decoded = await whenReady(decode, () => !this.#isClosed && !signal?.aborted, report)
+    if (decoded !== undefined) return { status: 'completed', result: decoded.value }
+    throw signal?.aborted ? signal.reason : this.#closedError()
+  }
+
+  cancel(id: string): Promise<Cancellation>
+  cancel(jobs: { readonly key: string }): Promise<CancelledJobs>
+  async cancel(which: string | { readonly key: string }): Promise<Cancellation | CancelledJobs> {
+    if (typeof which !== 'object' || which === null) {
+      idOf('the ID of a job', which)
+      return (await this.#connected()).adder.cancel(which)
+    }
+    checkOptionNames('cancel()', which, { key: true })
+    if (typeof which.key !== 'string') {
+      throw new UserError(`the key of cancel() must be a string, not ${String(which.key)}`)
+    }
+    const { removed, aborted } = await (await this.#connected()).adder.cancelKey(which.key)
+    return { removed, aborted }
   }
 
   async schedule(name: string, options: ScheduleOptions, job: T): Promise<void> {
     idOf('the name of a schedule', name)
     const timing = timingOf(options)
-    const record = recordOf(this.#codec.encode(withHandledDigits(job)), options)
+    const record = recordOf(this.#codec.encode(withHandledDigits(job)), options, this.#keepMs)
     const jobId = options.id === undefined ? undefined : idOf('the ID of a job', options.id)
     await (await this.#connected()).adder.schedule(name, timing, record, jobId)
   }
 
   async unschedule(name: string): Promise<boolean> {
     idOf('the name of a schedule', name)
-    return (await this.#connected()).adder.remove(UNSCHEDULE, name)
+    return (await this.#connected()).adder.unschedule(name)
   }
 
   schedules(): Promise<Schedule[]> {
@@ -204,8 +279,7 @@ class TopicQueue<T> implements Queue<T> {
   }
 
   async work(options: WorkOptions<T>, handler: Handler<T>): Promise<Worker> {
-    if (this.#closing !== undefined)
-      throw new UserError(`queue ${this.name} is closed`, 1, { code: 'closed' })
+    if (this.#closing !== undefined) throw this.#closedError()
     const starting = this.#start(options, handler, () => this.#workers.delete(starting))
     this.#workers.add(starting)
     starting.catch(() => this.#workers.delete(starting))
@@ -229,6 +303,7 @@ class TopicQueue<T> implements Queue<T> {
     await this.#drain()
     this.#isClosed = true
     const connection = await this.#connection?.catch(() => undefined)
+    await connection?.waiter.close(this.#closedError())
     await connection?.adder.close()
     await connection?.cluster.close()
     this.#forgetSignals?.()
@@ -249,6 +324,7 @@ class TopicQueue<T> implements Queue<T> {
       log,
       tracer,
       codec: this.#codec,
+      resultCodec: this.#resultCodec,
       keeper,
     }
     const worker = new QueueWorker(deps, plan, support)
@@ -282,17 +358,20 @@ class TopicQueue<T> implements Queue<T> {
     return new KeepAlive(this.#access, { name: this.name, ...limits, onFailure })
   }
 
-  #connected(): Promise<{ readonly cluster: Cluster; readonly adder: Adder }> {
-    if (this.#isClosed) throw new UserError(`queue ${this.name} is closed`, 1, { code: 'closed' })
+  #closedError(): UserError {
+    return new UserError(`queue ${this.name} is closed`, 1, { code: 'closed' })
+  }
+
+  #connected(): Promise<Connected> {
+    if (this.#isClosed) throw this.#closedError()
     const limitMs = this.#parent?.producer.responseTimeoutMs ?? Infinity
     this.#connection ??= this.#connect(async () => {}, { limitMs }).then(
       ([cluster]) => {
         const create = () => prepareQueue(cluster, this.name, this.#partitions)
         const connection = { cluster, producer: this.#parent?.producer }
-        return {
-          cluster,
-          adder: new Adder(connection, this.name, realRandom, create),
-        }
+        const adder = new Adder(connection, this.name, realRandom, create)
+        const waiter = new OutcomeWaiter(cluster, this.name, realRandom, adder.timeoutMs)
+        return { cluster, adder, waiter }
       },
       (error: unknown) => {
         this.#connection = undefined
@@ -323,6 +402,8 @@ class TopicQueue<T> implements Queue<T> {
     const onWaiting = (line: string) => this.#host.log(line, { event: 'queue.brokers_unavailable' })
     try {
       const started = startUp(cluster, this.#access, onWaiting, async (): Promise<[Cluster, R]> => {
+        const level = this.#keepMs > 0 ? await featureLevelOf(cluster, 'odradek.version') : Infinity
+        if ((level ?? 0) < OUTCOMES_LEVEL) throw notFinalized('a queue with a result codec')
         await prepareQueue(cluster, this.name, this.#partitions)
         return [cluster, await prepare(cluster)]
       })

@@ -3,14 +3,25 @@
  *
  * Invariants: at most `concurrency` handlers run, including those whose locks have been lost and
  * those that have timed out. A job on a spare delivery runs alone until its result is confirmed, so
- * that the broker can blame a crash on it.
+ * that the broker can blame a crash on it. An outcome is replicated before its job is acknowledged.
  */
 
 import type { Timer } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
 import { RepeatedLine } from '../../base/repeated-line.ts'
 import { Slices } from '../../base/slices.ts'
-import { UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
+import {
+  MESSAGE_TOO_LARGE,
+  UNKNOWN_TOPIC_ID,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../base/wire/errors.ts'
+import {
+  COMPLETED,
+  FAILED,
+  ID_HEADER,
+  ID_LENGTH_MAX,
+  keepMsOf,
+} from '../../base/wire/messages/1000-queue-jobs.ts'
 import { handling } from '../client/consume/handled-value.ts'
 import { hasCode, ProcessingError } from '../client/errors.ts'
 import type { KeepAlive } from '../client/keep-alive/keep-alive.ts'
@@ -21,13 +32,15 @@ import { INT_MAX } from '../client/options/values.ts'
 import { ShareConsumer } from '../client/share/consumer.ts'
 import type { Delivery, Lock, Outcome, Release } from '../client/share/locks.ts'
 import { type Codec, NotReadyError, whenReady } from '../client/topics/codec.ts'
+import { inheritDigits } from '../client/topics/decimals.ts'
 import { Context, decodeJob, headerOf, TIMEOUT_HEADER } from './context.ts'
 import { CrashGuard } from './crash-guard.ts'
-import { DeadLetterWriter } from './dead-letter-writer.ts'
+import { DeadLetterWriter, MESSAGE_LENGTH_MAX } from './dead-letter-writer.ts'
 import { explained, messageOf } from './error-messages.ts'
 import { Reject, RetryAfter } from './job.ts'
 import type { Connection } from './job-producer.ts'
 import type { Plan } from './options.ts'
+import { OutcomeReporter, type Reported } from './outcome-reporter.ts'
 import type { BrokerSupport } from './setup.ts'
 
 export interface WorkerDeps<T> extends Connection {
@@ -35,6 +48,8 @@ export interface WorkerDeps<T> extends Connection {
   readonly log: Log
   readonly tracer?: Tracer | undefined
   readonly codec: Codec<T>
+  /** Set if the worker reports outcomes. */
+  readonly resultCodec?: Codec<unknown> | undefined
   readonly keeper?: KeepAlive | undefined
 }
 
@@ -71,6 +86,7 @@ export class QueueWorker<T> {
   readonly #consumer: ShareConsumer
   readonly #guard: CrashGuard
   readonly #deadLetters: DeadLetterWriter
+  readonly #reporter: OutcomeReporter
   readonly #running = new Map<Context, Lock>()
   readonly #timeouts = new WeakMap<Context, Timer>()
   /** Jobs that a broker delivered beyond the number asked for, or that must wait for others. */
@@ -106,6 +122,7 @@ export class QueueWorker<T> {
     this.#support = support
     this.#guard = new CrashGuard(deps.cluster.clock, plan.attempts)
     this.#deadLetters = new DeadLetterWriter(deps, plan, support)
+    this.#reporter = new OutcomeReporter(deps.cluster, plan)
     this.#consumer = new ShareConsumer(deps.cluster, {
       group: plan.group,
       topic: plan.topic,
@@ -293,6 +310,7 @@ export class QueueWorker<T> {
     this.#running.set(context, lock)
     lock.onLost = () => this.#onLost(context)
     lock.onDoubt = () => this.#onDoubt(context)
+    lock.onCancelled = () => context.abort('the job was cancelled')
     let result: Result<T>
     let confirmed: Promise<boolean> | undefined
     try {
@@ -331,6 +349,8 @@ export class QueueWorker<T> {
 
   async #attempt(delivery: Delivery, context: Context): Promise<Result<T>> {
     const { attempts, group, handler } = this.#plan
+    // The broker archives a cancelled job that is given back.
+    if (delivery.lock.isCancelled) return GIVEN_BACK
     if (delivery.lock.deliveryCount > attempts && !this.#support.hasSpareDeliveries) {
       return this.#giveUp(delivery, 'the last attempt was interrupted by a crash or a deploy')
     }
@@ -341,6 +361,7 @@ export class QueueWorker<T> {
       if (error instanceof NotReadyError) return this.#awaitCodec(delivery, context)
       return this.#giveUp(delivery, `cannot decode the job: ${messageOf(error)}`)
     }
+    let returned: unknown
     try {
       const { record } = delivery
       const { cluster, tracer } = this.#deps
@@ -349,17 +370,53 @@ export class QueueWorker<T> {
       const timeoutMs = ownMs > 0 ? Math.min(ownMs, INT_MAX) : this.#plan.timeoutMs
       const run = () => handling(job, () => handler(job, context))
       const timed = () => this.#within(timeoutMs!, context, run)
-      await observed(observer, record, [record], timeoutMs === undefined ? run : timed)
-      return context.isInterrupted ? GIVEN_BACK : { isCompleted: true, outcome: 'accept', job }
+      returned = await observed(observer, record, [record], timeoutMs === undefined ? run : timed)
     } catch (error) {
       if (delivery.lock.isLost || this.#isAbandoned) return UNSETTLED
-      if (context.isInterrupted) return GIVEN_BACK
+      if (context.isInterrupted || delivery.lock.isCancelled) return GIVEN_BACK
       if (error instanceof RetryAfter) return this.#postpone(delivery, error.delayMs)
       if (error instanceof Reject) return this.#giveUp(delivery, messageOf(error))
       this.#guard.onHandlerError()
       if (context.attempt >= attempts) return this.#giveUp(delivery, messageOf(error))
       return this.#retry(delivery.lock, context, error)
     }
+    if (context.isInterrupted || delivery.lock.isCancelled) return GIVEN_BACK
+    const completed = { isCompleted: true, outcome: 'accept', job } as const
+    if (!this.#hasOutcome(delivery)) return completed
+    return (await this.#storeResult(delivery, inheritDigits(returned, job))) ?? completed
+  }
+
+  #hasOutcome({ record }: Delivery): boolean {
+    return this.#deps.resultCodec !== undefined && keepMsOf(record) > 0
+  }
+
+  /** Returns undefined if the job is complete. */
+  async #storeResult(delivery: Delivery, returned: unknown): Promise<Result<T> | undefined> {
+    // The handler may have returned early, because its signal was aborted.
+    if (delivery.lock.isLost || this.#isAbandoned) return UNSETTLED
+    let value: Uint8Array
+    try {
+      value = this.#deps.resultCodec!.encode(returned)
+    } catch (error) {
+      return this.#giveUp(delivery, `cannot encode the result: ${messageOf(error)}`)
+    }
+    const reported = await this.#report(delivery, COMPLETED, value)
+    if (reported !== 'oversized') return reported === 'stored' ? undefined : GIVEN_BACK
+    const limit = `the max.message.bytes of topic ${this.#plan.topic}`
+    return this.#giveUp(delivery, `the result has ${value.length} bytes, which exceeds ${limit}`)
+  }
+
+  #report(delivery: Delivery, status: number, value: Uint8Array): Promise<Reported | 'oversized'> {
+    const { topic, group } = this.#plan
+    // The offset identifies the job, and the ID only those who wait for it.
+    const id = headerOf(delivery.record, ID_HEADER)?.slice(0, ID_LENGTH_MAX) || '-'
+    return this.#reporter.report(delivery, id, status, value).catch((error: unknown) => {
+      if (hasCode(error, [MESSAGE_TOO_LARGE])) return 'oversized'
+      if (!hasCode(error, [UNKNOWN_TOPIC_OR_PARTITION])) {
+        this.#fail(explained(error, this.#deps.cluster, topic, group))
+      }
+      return 'lost'
+    })
   }
 
   /**
@@ -393,7 +450,7 @@ export class QueueWorker<T> {
   }
 
   /** Settles only when the handler ends, because another attempt must not run beside it. */
-  async #within(timeoutMs: number, context: Context, run: () => unknown): Promise<void> {
+  async #within(timeoutMs: number, context: Context, run: () => unknown): Promise<unknown> {
     const { cluster, log } = this.#deps
     const { topic, closeTimeoutMs } = this.#plan
     const after = (delayMs: number, then: () => void) =>
@@ -424,8 +481,9 @@ export class QueueWorker<T> {
       context.hasTimedOut = true
       context.abort(text, 'TimeoutError')
     })
+    let returned: unknown
     try {
-      await run()
+      returned = await run()
     } catch (error) {
       if (!context.hasTimedOut) throw error
     } finally {
@@ -433,6 +491,7 @@ export class QueueWorker<T> {
       if (isStuck) this.#stuckCount--
     }
     if (context.hasTimedOut) throw new Error(text)
+    return returned
   }
 
   #postpone(delivery: Delivery, delayMs: number): Result<T> {
@@ -446,7 +505,11 @@ export class QueueWorker<T> {
   }
 
   async #giveUp(delivery: Delivery, reason: string): Promise<Result<T>> {
-    return { isCompleted: false, outcome: await this.#deadLetters.finish(delivery, reason) }
+    const outcome = await this.#deadLetters.finish(delivery, reason)
+    if (outcome !== undefined && this.#hasOutcome(delivery)) {
+      await this.#report(delivery, FAILED, Buffer.from(reason.slice(0, MESSAGE_LENGTH_MAX)))
+    }
+    return { isCompleted: false, outcome }
   }
 
   /** Releases the job now if the broker applies the backoff, and otherwise after it. */

@@ -10,23 +10,34 @@ import { encodeBatch } from '../../base/wire/batch/records.ts'
 import {
   COORDINATOR_LOAD_IN_PROGRESS,
   errorName,
+  GROUP_AUTHORIZATION_FAILED,
+  INVALID_REQUEST,
   INVALID_TOPIC_EXCEPTION,
   MESSAGE_TOO_LARGE,
   NONE,
   NOT_LEADER_OR_FOLLOWER,
   POLICY_VIOLATION,
   REQUEST_TIMED_OUT,
+  UNSUPPORTED_VERSION,
 } from '../../base/wire/errors.ts'
 import {
   ADD,
+  AWAIT,
+  CANCEL_JOB,
+  CANCEL_KEY,
   DECLARE,
+  FINISH,
+  ID_LENGTH_MAX,
   type JobOperation,
   type JobResult,
+  OUTCOME,
+  OUTCOMES_LEVEL,
   type QueueJobsRequest,
   type QueueJobsResponse,
   REPLAY,
   SCHEDULE,
   sizeOf,
+  UNKNOWN,
 } from '../../base/wire/messages/1000-queue-jobs.ts'
 import { keyIdOf } from '../../base/wire/queue/key-id.ts'
 import { timerGroupOf } from '../../base/wire/queue/share-topics.ts'
@@ -38,11 +49,18 @@ import { type ClientPermissions, mayConfigureTopic } from '../../kafka/client-pe
 import type { Settings } from '../../kafka/config/settings.ts'
 import { effectiveValue, isQueue, topicSetting } from '../../kafka/config/topic-log-config.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
+import type { Cancellations } from '../../kafka/coordinator/share/cancellations.ts'
+import type { LedPartition } from '../../kafka/coordinator/share/leader/led-partition.ts'
 import type { LedPartitions } from '../../kafka/coordinator/share/leader/led-partitions.ts'
 import type { ShareStateClient } from '../../kafka/coordinator/share/operations.ts'
-import { countKey, longestBacklogs } from '../../kafka/coordinator/share/queue/backlog-by-key.ts'
+import {
+  countKey,
+  longestBacklogs,
+  withoutCancelled,
+} from '../../kafka/coordinator/share/queue/backlog-by-key.ts'
 import type { JobFilter } from '../../kafka/coordinator/share/queue/held-bytes.ts'
 import { Jobs } from '../../kafka/coordinator/share/queue/jobs.ts'
+import { OutcomeWatches, unfinished } from '../../kafka/coordinator/share/queue/outcome-watches.ts'
 import { Progress } from '../../kafka/coordinator/share/queue/progress.ts'
 import {
   NO_PROGRESS,
@@ -51,6 +69,7 @@ import {
 } from '../../kafka/coordinator/share/queue/queue-partition.ts'
 import { queuedBytesMax } from '../../kafka/coordinator/share/queue/records.ts'
 import { outcomeOf } from '../../kafka/gate.ts'
+import { levelOfRecords } from '../../kafka/metadata/image/features.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
 import { groupsByQueue, isDenied } from '../../kafka/metadata/image/queues.ts'
 import type { QueuesPort } from '../../kafka/share-ports.ts'
@@ -80,6 +99,17 @@ const UPKEEP_MS_MAX = 10_000
 /** A follower deletes only what its leader has deleted. */
 const FOLLOWING: RetentionHold = { offset: 0, onHeld() {} }
 
+const NOT_LEADING: Failure = {
+  errorCode: NOT_LEADER_OR_FOLLOWER,
+  message: errorName(NOT_LEADER_OR_FOLLOWER),
+}
+const NOT_FINALIZED: Failure = {
+  errorCode: UNSUPPORTED_VERSION,
+  message:
+    `Outcomes and cancellations need level ${OUTCOMES_LEVEL} of odradek.version. Upgrade all ` +
+    'nodes, then run `odradek cluster finalize`.',
+}
+
 const notAQueue = (topic: string): Failure => ({
   errorCode: POLICY_VIOLATION,
   message:
@@ -94,6 +124,7 @@ export class Queues implements QueuesPort {
   readonly #letterHolds = new Map<Partition, DeadLetterHold>()
   readonly #letterDeps: DeadLetterHoldDeps
   readonly #finished: FinishedJobs
+  readonly #watches: OutcomeWatches
   /** The metadata for which partitions were last opened, and from which `#groups` comes. */
   #applied: Pick<MetadataImage, 'configs' | 'features'> | undefined
   #grouped: MetadataImage['configs'] | undefined
@@ -103,6 +134,7 @@ export class Queues implements QueuesPort {
   constructor(deps: QueuesDeps) {
     const { clock, replays, partitions } = deps
     this.#deps = deps
+    this.#watches = new OutcomeWatches(clock, deps.led.timers)
     const isQueue = (topic: string) => partitions.image.topics.has(topic) && this.#keepsJobs(topic)
     const bytesMaxOf = (topic: string) => this.#number(topic, HOLD_BYTES)
     this.#letterDeps = { clock, replays, isQueue, bytesMaxOf }
@@ -142,6 +174,9 @@ export class Queues implements QueuesPort {
       probe: led.probe,
       upkeepMs: Math.min(UPKEEP_MS_MAX, settings().number('log.retention.check.interval.ms')),
       settings: () => this.settingsOf(replica.topic),
+      watches: this.#watches,
+      mayEndJobs: () => this.#mayEndJobs,
+      shares: () => this.#sharesOf(replica),
       readers: () => this.#readersOf(replica),
       isRunning: (groupId) => this.#deps.isRunning(groupId, replica.topic),
       onDoubt: () => {
@@ -151,6 +186,25 @@ export class Queues implements QueuesPort {
     })
     this.#open.set(replica, partition)
     return partition
+  }
+
+  cancellationsOf(replica: Partition): Cancellations | undefined {
+    if (!this.#mayEndJobs) return undefined
+    const known = this.#open.get(replica)
+    return (known?.isOpen ? known : this.open(replica))?.jobs.endings.cancellations
+  }
+
+  get #mayEndJobs(): boolean {
+    return levelOfRecords(this.#deps.partitions.image) >= OUTCOMES_LEVEL
+  }
+
+  #sharesOf({ topic, topicId, index: partition }: Partition): Map<string, LedPartition> {
+    const shares = new Map<string, LedPartition>()
+    for (const groupId of [topic, ...this.#groupsOf(topic)]) {
+      const led = this.#deps.led.find({ groupId, topicId, partition })
+      if (led !== undefined) shares.set(groupId, led)
+    }
+    return shares
   }
 
   /** Must be called after each change of the metadata. */
@@ -241,9 +295,17 @@ export class Queues implements QueuesPort {
       const failure = await this.#declare(replica, permissions)
       return failure ?? { errorCode: NONE, results: absent, schedules: [] }
     }
+    const whyNot = this.#whyNoEnds(request)
+    if (whyNot !== undefined) return whyNot
+    if (operations[0]?.kind === AWAIT || operations[0]?.kind === OUTCOME) {
+      return this.#outcomes(request, replica)
+    }
     const errorCode = readerError(replica)
     if (replica === undefined || errorCode !== NONE)
       return { errorCode, message: errorName(errorCode) }
+    // Only the groups of a queue skip cancelled jobs.
+    const isCancel = operations.some(({ kind }) => kind === CANCEL_KEY)
+    if (isCancel && !this.#isEnabled(topic)) return notAQueue(topic)
     if (replayGroup !== null || operations.some(({ kind }) => kind === REPLAY)) {
       const rejection = await this.#whyNoReplay(replica, replayGroup)
       if (rejection !== undefined) return rejection
@@ -253,7 +315,7 @@ export class Queues implements QueuesPort {
     const partition = this.open(replica)
     // Without the lease, another leader may have newer jobs.
     if (failure === undefined && (!replica.lease.isHeld || (isAdding && !partition))) {
-      return { errorCode: NOT_LEADER_OR_FOLLOWER, message: errorName(NOT_LEADER_OR_FOLLOWER) }
+      return NOT_LEADING
     }
     const { config } = replica.log
     const rejections = operations.map(
@@ -277,8 +339,45 @@ export class Queues implements QueuesPort {
     return { errorCode: NONE, results, schedules, ...counts }
   }
 
+  /** Checks a request that has any of the operations from CANCEL_JOB on. */
+  #whyNoEnds({ topic, operations, workerGroup, watcher }: QueueJobsRequest): Failure | undefined {
+    const kind = operations.find((one) => one.kind >= CANCEL_JOB && one.kind <= AWAIT)?.kind
+    if (kind === undefined) return undefined
+    if (!this.#mayEndJobs) return NOT_FINALIZED
+    const isAlone = operations.every((one, at) => one.kind === kind && (kind !== CANCEL_KEY || !at))
+    if (!isAlone || watcher.length > ID_LENGTH_MAX) {
+      const message = `Operation ${kind} needs a request of its own, and a short watcher name.`
+      return { errorCode: INVALID_REQUEST, message }
+    }
+    const groups = [topic, ...this.#claimantsOf(topic)]
+    if (kind !== FINISH || groups.includes(workerGroup ?? '')) return undefined
+    const message = `Group ${workerGroup} does not have queue ${topic} in its share.topics.`
+    return { errorCode: GROUP_AUTHORIZATION_FAILED, message }
+  }
+
+  async #outcomes(
+    { topic, operations, watcher }: QueueJobsRequest,
+    replica: Partition | undefined,
+  ): Promise<QueueJobsResponse | Failure> {
+    const empty = { errorCode: NONE, results: [], schedules: [] }
+    // A watcher belongs to one topic, whose ACLs have been checked.
+    const name = `${topic} ${watcher}`
+    if (operations[0]!.kind === AWAIT) {
+      return { ...empty, outcomes: await this.#watches.await(name, operations[0]!.delayMs) }
+    }
+    if (readerError(replica) !== NONE || !replica!.lease.isHeld) return NOT_LEADING
+    const partition = this.open(replica!)
+    const ids = operations.map(({ id }) => id.slice(0, ID_LENGTH_MAX + 1))
+    if (partition === undefined) {
+      return { ...empty, outcomes: ids.map((id) => ({ ...unfinished(id), status: UNKNOWN })) }
+    }
+    const { whyUnloaded, ends } = partition
+    return whyUnloaded ?? { ...empty, outcomes: await this.#watches.ask(name, ends, ids) }
+  }
+
   close(): void {
     this.#isClosed = true
+    this.#watches.close()
     for (const partition of this.#open.values()) partition.close()
     this.#open.clear()
     for (const hold of this.#letterHolds.values()) hold.close()
@@ -324,14 +423,20 @@ export class Queues implements QueuesPort {
     const range = [replica.earliestOffset, replica.logEndOffset] as const
     const unfinished = progress.countUnfinished(...range) + progress.waitingCount
     const { countedKey, longestKeys } = asked
+    const { endings } = jobs
+    const delayed = countedKey
+      ? jobs.index.countDelayed(keyIdOf(countedKey))
+      : jobs.index.delayedCount
+    const source = { clock, replica, progress, endings, led: this.#deps.led.find(key) }
+    const queued = unfinished - jobs.countControls(progress, ...range)
+    const live = await withoutCancelled(source, { queued, ...inFlight })
+    if (typeof live === 'number') return { errorCode: live, message: errorName(live) }
     const counts = {
-      queued: unfinished - jobs.countControls(progress, ...range),
-      delayed: countedKey ? jobs.index.countDelayed(keyIdOf(countedKey)) : jobs.index.delayedCount,
+      ...live,
+      delayed,
       hasOtherGroup: !progress.hasGroups && groups.length > 0 && !groups.includes(groupId),
-      ...inFlight,
     }
     if (countedKey === null && longestKeys <= 0) return counts
-    const source = { clock, replica, progress, led: this.#deps.led.find(key) }
     const keys = await (countedKey
       ? countKey(source, countedKey)
       : longestBacklogs(source, longestKeys))

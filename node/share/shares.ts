@@ -11,6 +11,7 @@ import type { HeapShortage } from '../../kafka/coordinator/shard.ts'
 import { ShareFetches } from '../../kafka/coordinator/share/leader/share-fetches.ts'
 import { ShareCoordinator } from '../../kafka/coordinator/share/share-coordinator.ts'
 import type { AdmitState } from '../../kafka/state-budget.ts'
+import type { Partition } from '../../replication/partition.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 import { NodeDeadLetterTopics } from './dead-letter-topics.ts'
@@ -81,6 +82,7 @@ export class Shares {
         authorizer: member.authorizer,
       }),
       settingsOf,
+      cancellationsOf: (replica) => this.queues.cancellationsOf(replica as Partition),
       sessionsMax: number('group.share.max.share.sessions'),
       fetchBytesMax: number('fetch.max.bytes'),
       admitState: deps.admitState,

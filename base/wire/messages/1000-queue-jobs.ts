@@ -1,5 +1,5 @@
 // QueueJobs, v0
-// Odradek's own API, for the delayed jobs, job IDs and schedules of `odradek/queue`
+// Odradek's own API, for the delayed jobs, job IDs, outcomes and schedules of `odradek/queue`
 
 import { defineApiSchema } from '../api-schema.ts'
 import {
@@ -38,6 +38,28 @@ export const REPLAY = 8
 export const CONFIRM = 9
 /** Fails unless the topic has `queue.enable=true`, or lacks a value and the client may set it. */
 export const DECLARE = 10
+/** Cancels the unfinished job with the ID, or counts it if `isPreview` is set. */
+export const CANCEL_JOB = 11
+/** The same for the jobs of `key` below `offset`, or below the end of the log if that is -1. */
+export const CANCEL_KEY = 12
+/** Gives the job at `offset` its outcome. The result has `existed` if it was cancelled first. */
+export const FINISH = 13
+/** Asks for an outcome. If the job is unfinished, the request's `watcher` gets it from AWAIT. */
+export const OUTCOME = 14
+/** Waits up to `delayMs` for outcomes of the `watcher`, from any partition of this node. */
+export const AWAIT = 15
+/** The level of `odradek.version` that the operations from CANCEL_JOB on need. */
+export const OUTCOMES_LEVEL = 7
+
+/** The `status` of a job. UNKNOWN includes an outcome that has expired. */
+export const UNKNOWN = 0
+export const UNFINISHED = 1
+/** The `value` is the result, or the error message. */
+export const COMPLETED = 2
+export const FAILED = 3
+/** The job was cancelled while it waited, or while it ran. */
+export const REMOVED = 4
+export const ABORTED = 5
 
 /** The offset in the result of a FIND whose ID is that of the ticks of one of its schedules. */
 export const OF_SCHEDULE = -2
@@ -48,6 +70,10 @@ export const OF_OTHER_SCHEDULE = -3
 export const ID_HEADER = 'odradek.id'
 export const RECEIPT_HEADER = 'odradek.receipt'
 
+/** The header of a job that gets an outcome. It says for how many milliseconds that is kept. */
+export const KEEP_HEADER = 'odradek.outcome.ms'
+
+export const KEEP_MS_MAX = 7 * 86_400_000
 export const ID_LENGTH_MAX = 250
 export const DELAY_MS_MAX = 366 * 86_400_000
 export const OPERATIONS_MAX = 2000
@@ -75,6 +101,9 @@ const request = struct({
     key: nullableBytes({ default: null }),
     value: nullableBytes({ default: null }),
     headers: array({ key: string(), value: nullableBytes() }),
+    offset: int64({ tag: 0, default: -1 }),
+    status: int8({ tag: 1, default: UNKNOWN }),
+    isPreview: bool({ tag: 2, default: false }),
   }),
   /** The share group whose jobs the response counts. */
   countedGroup: nullableString({ default: null }),
@@ -84,6 +113,10 @@ const request = struct({
   longestKeys: int32({ tag: 1, default: 0 }),
   /** The request fails with POLICY_VIOLATION unless the topic is a queue of only this group. */
   replayGroup: nullableString({ tag: 2, default: null }),
+  /** The share group of the worker that sends FINISH. */
+  workerGroup: nullableString({ tag: 3, default: null }),
+  /** A random name that connects OUTCOME with AWAIT. */
+  watcher: string({ tag: 4, default: '' }),
 })
 
 const response = struct({
@@ -98,6 +131,9 @@ const response = struct({
     offset: int64(),
     /** True if that job has the operation's token, and so is not another job with its ID. */
     isSameJob: bool({ tag: 0, default: false }),
+    /** The numbers of waiting and of running jobs that were cancelled. */
+    removed: int64({ tag: 1, default: 0 }),
+    aborted: int64({ tag: 2, default: 0 }),
   }),
   /** `queued` is an upper bound, and includes the jobs that are running or wait for a retry. */
   queued: int64({ default: 0 }),
@@ -114,12 +150,31 @@ const response = struct({
   ),
   /** True if the numbers in `keys` cover the whole log. */
   areKeysCounted: bool({ tag: 1, default: false }),
+  /** One for each OUTCOME, which has no entry in `results`, or any number for AWAIT. */
+  outcomes: array(
+    {
+      id: string(),
+      partition: int32(),
+      offset: int64(),
+      status: int8(),
+      endedMs: int64(),
+      value: nullableBytes(),
+    },
+    { tag: 2 },
+  ),
 })
 
 export type QueueJobsRequest = Infer<typeof request>
 export type QueueJobsResponse = Written<typeof response>
 export type JobOperation = QueueJobsRequest['operations'][number]
 export type JobResult = QueueJobsResponse['results'][number]
+export type JobStatus = Infer<typeof response>['outcomes'][number]
+
+/** Returns how long the outcome of a job is kept, or 0 if it gets none. */
+export function keepMsOf({ headers }: { headers: readonly JobOperation['headers'][number][] }) {
+  const keepMs = Number(headers.find(({ key }) => key === KEEP_HEADER)?.value?.toString())
+  return keepMs >= 1 ? Math.min(Math.floor(keepMs), KEEP_MS_MAX) : 0
+}
 
 /** Returns the ID that the ticks of a schedule have in common, which is its last header. */
 export function tickIdOf({ headers }: Pick<JobOperation, 'headers'>): string | undefined {

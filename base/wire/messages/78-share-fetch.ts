@@ -16,7 +16,7 @@ import {
   uuid,
   type Written,
 } from '../schema.ts'
-import { acknowledgementBatch, nodeEndpoint } from './shared-fields.ts'
+import { acknowledgementBatch, cancelledJobs, nodeEndpoint } from './shared-fields.ts'
 
 const request = struct({
   groupId: nullableString({ default: null }),
@@ -74,6 +74,7 @@ const response = struct({
   nodeEndpoints: array(nodeEndpoint),
   /** Odradek's own: confirms `keepsLocks`, and that the broker knows all the other tags. */
   keepsLocks: bool({ tag: 10_000, default: false }),
+  cancelledJobs,
 })
 
 export type ShareFetchRequest = Infer<typeof request>

@@ -13,7 +13,7 @@ import {
   uuid,
   type Written,
 } from '../schema.ts'
-import { acknowledgementBatch, nodeEndpoint } from './shared-fields.ts'
+import { acknowledgementBatch, cancelledJobs, nodeEndpoint } from './shared-fields.ts'
 
 const request = struct({
   groupId: nullableString({ default: null }),
@@ -49,6 +49,7 @@ const response = struct({
     }),
   }),
   nodeEndpoints: array(nodeEndpoint),
+  cancelledJobs,
 })
 
 export type ShareAcknowledgeRequest = Infer<typeof request>

@@ -9,6 +9,7 @@ import {
   nullableString,
   string,
   struct,
+  uuid,
 } from '../schema.ts'
 
 /** The address of a leader that a response names (KIP-951). */
@@ -42,3 +43,11 @@ export type AcknowledgementBatch = Infer<typeof acknowledgementBatch>
  * requests of consumers and producers, so an admin client sets this flag for the timeline.
  */
 export const isAdministrative = bool({ tag: 10_000, default: false })
+
+/** Odradek's own, with `keepsLocks`: the cancelled jobs whose locks the member holds. */
+export const cancelledJobs = array(
+  { topicId: uuid(), partition: int32(), offsets: array(int64()) },
+  { tag: 10_001 },
+)
+
+export type CancelledJobs = Infer<typeof cancelledJobs>

@@ -6,7 +6,6 @@ import { SimRandom } from '../../../base/sim/random.ts'
 import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { createAcls } from '../../../base/wire/messages/30-create-acls.ts'
-import { CANCEL } from '../../../base/wire/messages/1000-queue-jobs.ts'
 import { lookUpRanges } from '../../../libraries/client/admin/offset-lookup.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { createTopic, writeConfigs } from '../../../libraries/client/admin/setup.ts'
@@ -194,7 +193,7 @@ function jobTests(): void {
     await runFor(all, 50_000)
     const calls = Promise.all([
       q.add('delayed', { id: 'a', delay: '1h' }),
-      q.adder.remove(CANCEL, 'a'),
+      q.adder.cancel('a'),
       ...['1', '2'].map((job) => q.add(job, { key: 'k' })),
     ])
     await runFor(all, 15_000)

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { seeds, shortOrLong } from '../../../base/testing/test-run.ts'
-import { CANCEL } from '../../../base/wire/messages/1000-queue-jobs.ts'
 import { string } from '../../../libraries/client/topics/codec.ts'
 import { Reject, RetryAfter } from '../../../libraries/queue/job.ts'
 import type { Operated } from '../scenarios/operated-cluster.ts'
@@ -51,7 +50,7 @@ async function playStuck(all: Operated, random: SimRandom): Promise<void> {
     const adds = Array.from({ length: 5 }, () => add(`up${random.below(50)}`, terms()))
     if (random.below(3) === 0) adds.push(add(`down${random.below(2)}`))
     await all.ask(Promise.all(adds))
-    if (second === 10) await all.ask(q.adder.remove(CANCEL, 'cancelled'))
+    if (second === 10) await all.ask(q.adder.cancel('cancelled'))
     await runFor(all, 1000)
   }
   await assertSmall(all, 'jobs')

@@ -397,7 +397,7 @@ function accessTests(): void {
     const record = { value: Buffer.from('tick') }
     for (const call of [
       () => q.add('job', { id: 'b' }),
-      () => adder.remove(2, 'a'),
+      () => adder.cancel('a'),
       () => adder.schedule('s', { everyMs: 1000 }, record),
       () => q.inspect('secret').counts({ group: 'secret' }),
     ]) {

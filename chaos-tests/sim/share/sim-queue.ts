@@ -1,5 +1,6 @@
 /** Runs the parts of `odradek/queue` on a simulated cluster, with jobs that are strings. */
 import { SimRandom } from '../../../base/sim/random.ts'
+import { COMPLETED, FAILED } from '../../../base/wire/messages/1000-queue-jobs.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import type { LogFields } from '../../../libraries/client/observe/log.ts'
 import { string } from '../../../libraries/client/topics/codec.ts'
@@ -7,6 +8,7 @@ import { Adder } from '../../../libraries/queue/adder.ts'
 import { Inspection } from '../../../libraries/queue/inspection.ts'
 import type { AddOptions, Handler, WorkOptions } from '../../../libraries/queue/job.ts'
 import { planOf, recordOf, termsOf } from '../../../libraries/queue/options.ts'
+import { OutcomeWaiter } from '../../../libraries/queue/outcome-waiter.ts'
 import { prepareGroup, prepareQueue } from '../../../libraries/queue/setup.ts'
 import { QueueWorker } from '../../../libraries/queue/worker.ts'
 import { Operated } from '../scenarios/operated-cluster.ts'
@@ -40,6 +42,9 @@ export class SimQueue {
   readonly name: string
   readonly client: Cluster
   readonly adder: Adder
+  readonly waiter: OutcomeWaiter
+  /** If set, jobs have outcomes, which are kept for this long. */
+  keepMs = 0
   readonly events: string[] = []
   readonly lines: string[] = []
   readonly #all: Operated
@@ -57,6 +62,7 @@ export class SimQueue {
     this.#random = new SimRandom(`${client.options.clientId} ${all.cluster.nowMs}`)
     const create = () => prepareQueue(client, name, partitions)
     this.adder = new Adder({ cluster: client }, name, this.#random, create)
+    this.waiter = new OutcomeWaiter(client, name, this.#random, this.adder.timeoutMs)
   }
 
   static async open(all: Operated, name = 'jobs', partitions = 1): Promise<SimQueue> {
@@ -66,8 +72,15 @@ export class SimQueue {
   }
 
   add(job: string, options: AddOptions = {}) {
-    const terms = termsOf(options, this.client.clock.nowMs())
-    return this.adder.add(recordOf(Buffer.from(job), options), terms)
+    const terms = termsOf(options, this.client.clock.nowMs(), this.keepMs)
+    return this.adder.add(recordOf(Buffer.from(job), options, this.keepMs), terms)
+  }
+
+  /** Resolves with a text such as `completed: RESULT`, `failed: ERROR` or `cancelled`. */
+  async outcome(id: string): Promise<string> {
+    const { status, value } = await this.waiter.wait(id)
+    if (status === COMPLETED) return `completed: ${value}`
+    return status === FAILED ? `failed: ${value}` : 'cancelled'
   }
 
   inspect(group?: string): Inspection {
@@ -87,7 +100,8 @@ export class SimQueue {
     const cluster = this.#all.connect(machine)
     const asked = planOf(this.name, options, handler)
     const { plan, support } = await this.#all.ask(prepareGroup(cluster, asked, this.#log))
-    const deps = { cluster, random: this.#random, log: this.#log, codec: string }
+    const codecs = { codec: string, resultCodec: this.keepMs > 0 ? string : undefined }
+    const deps = { cluster, random: this.#random, log: this.#log, ...codecs }
     const worker = new QueueWorker(deps, plan, support)
     await this.#all.ask(worker.start())
     return { cluster, close: () => this.#all.ask(worker.close()) }

@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { seeds } from '../../../base/testing/test-run.ts'
-import { CANCEL, UNSCHEDULE } from '../../../base/wire/messages/1000-queue-jobs.ts'
 import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { headerOf } from '../../../libraries/queue/context.ts'
 import type { Operated } from '../scenarios/operated-cluster.ts'
@@ -55,7 +54,7 @@ async function play(all: Operated, random: SimRandom): Promise<void> {
         if (random.below(5) === 0) await own.add('again', { id, key: `${random.below(9)}` })
         if (random.below(5) > 0) job.fate = 'queued'
         // A retried cancellation reports false if its first attempt has taken effect.
-        else if (await own.adder.remove(CANCEL, id)) job.fate = 'cancelled'
+        else if (await own.adder.cancel(id)) job.fate = 'cancelled'
       } catch {}
     }
   }
@@ -64,7 +63,7 @@ async function play(all: Operated, random: SimRandom): Promise<void> {
   isOver = true
   await all.ask(Promise.all(adding))
   await all.cluster.sim.runFor(DELAY_MS_MAX + 10_000)
-  await all.ask(q.adder.remove(UNSCHEDULE, 'tick'))
+  await all.ask(q.adder.unschedule('tick'))
   assert.equal((await q.counts()).delayed, 0)
   const jobs = await all.ask(readJobs(q))
   const byId = new Map(jobs.map((job) => [job.id, job]))

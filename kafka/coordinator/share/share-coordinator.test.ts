@@ -9,6 +9,7 @@ import { MemoryLog, MemoryPartition } from '../testing/memory-log.ts'
 import { Timers } from '../timers.ts'
 import { ShareProbe } from './leader/probe.ts'
 import { DELETE, INITIALIZE, operation, type StateOperation } from './operations.ts'
+import { OutcomeWatches } from './queue/outcome-watches.ts'
 import { QueuePartition } from './queue/queue-partition.ts'
 import type { QueueReplica } from './queue/step-log.ts'
 import { ShareCoordinator } from './share-coordinator.ts'
@@ -112,6 +113,9 @@ describe('kafka/coordinator/share/share-coordinator', () => {
         writes: {},
         ...offsets,
       } as unknown as QueueReplica,
+      watches: new OutcomeWatches(clock, new Timers(clock)),
+      mayEndJobs: () => true,
+      shares: () => new Map(),
       upkeepMs: 10,
       settings: () => ({
         isEnabled: true,

@@ -4,6 +4,7 @@
  */
 
 import { UNSUPPORTED_VERSION } from '../../../base/wire/errors.ts'
+import { OUTCOMES_LEVEL } from '../../../base/wire/messages/1000-queue-jobs.ts'
 import { levelOfTopicSetting, TOPIC_SETTINGS } from '../../config/topic-settings.ts'
 import type { FeatureRange } from '../../control.ts'
 import { PEER_VERSIONS } from '../../peer-versions.ts'
@@ -32,9 +33,9 @@ const SHARE_FEATURE = 'share.version'
 const SHARE_VERSION = 2
 
 /**
- * Gates whatever a supported peer cannot read: record types, topic settings and the API versions
- * between nodes. Only `odradek cluster finalize` and a new cluster raise its level, so that the
- * first use of a feature never rules out a rollback.
+ * Gates whatever a supported peer cannot read: record types, topic settings, the steps of queues
+ * and the API versions between nodes. Only `odradek cluster finalize` and a new cluster raise its
+ * level, so that the first use of a feature never rules out a rollback.
  */
 export const RECORDS_FEATURE = 'odradek.version'
 /** The level that every supported peer has. Nothing up to this level needs a check. */
@@ -43,6 +44,7 @@ const BASE_LEVEL = 6
 export const RECORD_LEVELS: Partial<Record<RecordName, number>> = {}
 export const RECORDS_VERSION: number = Math.max(
   BASE_LEVEL,
+  OUTCOMES_LEVEL,
   ...Object.values(RECORD_LEVELS),
   ...Object.keys(PEER_VERSIONS).map(Number),
   ...TOPIC_SETTINGS.map(({ level }) => level),

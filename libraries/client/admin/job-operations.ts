@@ -3,30 +3,38 @@
  * because it may have come with another key or partition count.
  */
 
+import { UserError } from '../../../base/errors.ts'
 import {
   CONCURRENT_TRANSACTIONS,
+  INVALID_REQUEST,
   LEADER_NOT_AVAILABLE,
   POLICY_VIOLATION,
+  UNSUPPORTED_VERSION,
 } from '../../../base/wire/errors.ts'
 import {
   ADD,
+  CANCEL,
+  CANCEL_JOB,
   CLAIM,
   FIND,
   FIND_SCHEDULE,
+  FINISH,
   type JobOperation,
   OF_OTHER_SCHEDULE,
   OF_SCHEDULE,
   OPERATIONS_MAX,
+  OUTCOMES_LEVEL,
   queueJobs,
   REPLAY,
   SCHEDULE,
   sizeOf,
   tickIdOf,
   UNCLAIM,
+  UNKNOWN,
   UNSCHEDULE,
 } from '../../../base/wire/messages/1000-queue-jobs.ts'
 import type { Infer } from '../../../base/wire/schema.ts'
-import { check, KafkaError } from '../errors.ts'
+import { check, hasCode, KafkaError } from '../errors.ts'
 import { partitionForKey } from '../partitioner.ts'
 import { isTransient } from '../retry.ts'
 import type { AdminRequests } from './requests.ts'
@@ -37,6 +45,9 @@ export interface JobOutcome {
   readonly existed: boolean
   /** True if the job that existed has the operation's token. */
   readonly isSameJob?: boolean
+  /** The numbers of waiting and of running jobs that a cancellation has ended. */
+  readonly removed?: number
+  readonly aborted?: number
 }
 
 export interface JobCall {
@@ -65,6 +76,9 @@ export const BLANK: Omit<JobOperation, 'kind' | 'id'> = {
   key: null,
   value: null,
   headers: [],
+  offset: -1,
+  status: UNKNOWN,
+  isPreview: false,
 }
 
 const ROUND_BYTES = 1024 * 1024
@@ -95,11 +109,12 @@ export function outcomesOf(
     one.errorCode === 0 ? undefined : new KafkaError(one.errorCode, one.errorMessage ?? what),
   )
   // The token of a job makes it safe to repeat those that succeeded.
-  if ([ADD, REPLAY].includes(operations[0]!.kind) || errors.every(Boolean)) {
+  if ([ADD, REPLAY, FINISH].includes(operations[0]!.kind) || errors.every(Boolean)) {
     for (const error of errors) if (isTransient(error)) throw error
   }
   return results.map(
-    ({ existed, offset, isSameJob }, at) => errors[at] ?? { partition, offset, existed, isSameJob },
+    ({ existed, offset, isSameJob, removed, aborted }, at) =>
+      errors[at] ?? { partition, offset, existed, isSameJob, removed, aborted },
   )
 }
 
@@ -149,12 +164,8 @@ export async function performAll(
  */
 export async function performJobs(queue: JobPartitions, calls: readonly JobCall[]) {
   const { kind } = calls[0]!.operation
-  if (![ADD, REPLAY, SCHEDULE].includes(kind)) {
-    const results = await sendAll(queue, calls, ({ operation }, partition) =>
-      operation.home < 0 || operation.home === partition ? operation : undefined,
-    )
-    return calls.map((call) => results.get(call)!)
-  }
+  if (kind === CANCEL_JOB) return cancelAll(queue, calls)
+  if (![ADD, REPLAY, SCHEDULE].includes(kind)) return askAll(queue, calls, kind)
   const homes = new Map<string, number>()
   for (const { operation } of calls) {
     const { id, home } = operation
@@ -203,6 +214,40 @@ export async function performJobs(queue: JobPartitions, calls: readonly JobCall[
   } finally {
     await Promise.all([claim(UNCLAIM, ownIdOf), claim(UNCLAIM, sharedIdOf)])
   }
+}
+
+/** Sends the calls, as operations of this kind, to their homes or else to all partitions. */
+async function askAll(queue: JobPartitions, calls: readonly JobCall[], kind: number) {
+  const results = await sendAll(queue, calls, ({ operation }, partition) =>
+    operation.home < 0 || operation.home === partition ? { ...operation, kind } : undefined,
+  )
+  return calls.map((call) => results.get(call)!)
+}
+
+/** Whether a broker has rejected an operation because its release or its level lacks it. */
+export const isNotFinalized = (error: unknown): boolean =>
+  hasCode(error, [INVALID_REQUEST, UNSUPPORTED_VERSION])
+
+export function notFinalized(what: string, cause?: unknown): UserError {
+  const text =
+    `${what} needs an Odradek cluster at level ${OUTCOMES_LEVEL} of odradek.version; ` +
+    'upgrade all nodes, then run: npx odradek cluster finalize'
+  return new UserError(text, 1, { code: 'unsupported', cause })
+}
+
+/** Below OUTCOMES_LEVEL, a cluster can cancel only a delayed job. */
+async function cancelAll(queue: JobPartitions, calls: readonly JobCall[]): Promise<Outcomes> {
+  const results = await askAll(queue, calls, CANCEL_JOB)
+  if (!results.every(isNotFinalized) || calls[0]!.operation.isPreview) return results
+  const removed = await askAll(queue, calls, CANCEL)
+  const left = await askAll(queue, calls, FIND)
+  return removed.map((one, at) => {
+    const found = left[at]!
+    if (one instanceof Error) return one
+    if (one.existed) return { ...one, removed: 1 }
+    if (found instanceof Error || !found.existed) return found
+    return notFinalized('cancelling a job that is due', results[at])
+  })
 }
 
 /** Returns the ID of a schedule's ticks, if they all have the same. */

@@ -258,7 +258,7 @@ export class ShareConsumer {
           count,
           backlogs > 0 ? BACKLOG_WAIT_MS : isBusy ? BUSY_WAIT_MS : IDLE_WAIT_MS,
         )
-      } else if (session.hasAcknowledgements && nowMs >= retryAtMs) {
+      } else if ((session.hasAcknowledgements || session.isCheckDue) && nowMs >= retryAtMs) {
         source.request = session.acknowledge().then((result) => this.#onResult(source, result))
       }
     }

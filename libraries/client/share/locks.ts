@@ -49,6 +49,9 @@ export interface Lock extends Grant {
   onLost: (() => void) | undefined
   /** Called once if the leader may have released the record, but has not said so. */
   onDoubt: (() => void) | undefined
+  /** Set when the job is cancelled. The lock is still held, and any end of it is final. */
+  readonly isCancelled: boolean
+  onCancelled: (() => void) | undefined
   /** Resolves with true when the broker confirms, or with false if the lock is lost first. */
   acknowledge(outcome: Outcome, release?: Release): Promise<boolean>
 }
@@ -97,6 +100,8 @@ class HeldLock implements Lock {
   /** When the leader releases the record because the connection has closed. */
   reconnectByMs = Number.POSITIVE_INFINITY
   isLost = false
+  isCancelled = false
+  onCancelled: (() => void) | undefined
   onLost: (() => void) | undefined
   onDoubt: (() => void) | undefined
   /** Defined once `acknowledge` has been called. */
@@ -201,6 +206,13 @@ export class PartitionLocks {
     const lock = new HeldLock(offset, grant, lease, this.#enqueue)
     this.#held.set(offset, lock)
     return lock
+  }
+
+  onCancelled(offset: number): void {
+    const lock = this.#held.get(offset)
+    if (lock === undefined || lock.isCancelled) return
+    lock.isCancelled = true
+    if (lock.confirm === undefined) lock.onCancelled?.()
   }
 
   /** Reports acquired offsets that have no record, such as transaction markers. */

@@ -16,6 +16,7 @@ import {
 } from '../../../base/wire/errors.ts'
 import { shareFetch } from '../../../base/wire/messages/78-share-fetch.ts'
 import { shareAcknowledge } from '../../../base/wire/messages/79-share-acknowledge.ts'
+import type { CancelledJobs } from '../../../base/wire/messages/shared-fields.ts'
 import type { Infer } from '../../../base/wire/schema.ts'
 import type { Cluster } from '../cluster.ts'
 import type { BrokerConnection } from '../connection.ts'
@@ -69,6 +70,8 @@ const RECORD_LIMIT = 1
 const FETCH_BYTES = 4 * 1024 * 1024
 /** Delay before asking other nodes whether an unresponsive leader is still the leader. */
 const FIRST_CHECK_MS = 1000
+/** Only a response can name a cancelled job, so a member that holds locks asks this often. */
+const CANCEL_CHECK_MS = 400
 const DELETED = [UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION]
 const MOVED = [NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH]
 /** After these errors, a broker that keeps locks can still take the acknowledgements. */
@@ -85,6 +88,7 @@ export class ShareSession {
   #lockMs = Number.POSITIVE_INFINITY
   #keepsLocks = false
   #throttledUntilMs = 0
+  #answeredAtMs = 0
 
   constructor(cluster: Cluster, options: SessionOptions) {
     this.#cluster = cluster
@@ -106,6 +110,13 @@ export class ShareSession {
 
   get hasAcknowledgements(): boolean {
     return this.#some(hasAcknowledgements)
+  }
+
+  /** True if `acknowledge` should be called even without acknowledgements. */
+  get isCheckDue(): boolean {
+    const isOpen = this.#keepsLocks && this.#epoch !== OPENING
+    const quietMs = this.#cluster.clock.monotonicMs() - this.#answeredAtMs
+    return isOpen && quietMs >= CANCEL_CHECK_MS && this.holdsRecords
   }
 
   /**
@@ -187,6 +198,7 @@ export class ShareSession {
         if (answer.errorCode !== 0) this.#onError(partition, answer.errorCode, result)
         else if (!isDisowned) this.#acquire(partition, answer, grantedMs, result)
       }
+      this.#onCancelled(response.cancelledJobs)
     })
   }
 
@@ -198,17 +210,25 @@ export class ShareSession {
       for (const one of this.#owned().filter(hasAcknowledgements))
         one.sent = one.locks.take(this.#keepsLocks)
       const named = this.#owned().filter(({ sent }) => sent.length > 0)
-      if (named.length === 0) return
+      if (named.length === 0 && !this.isCheckDue) return
       const sentAtMs = this.#cluster.clock.monotonicMs()
       const isRenewAck = named.some(({ sent }) => sent.some(({ type }) => type === 'renew'))
       const body = { ...this.#header(), isRenewAck, topics: byTopic(named, acknowledged) }
       const asked = connection.request(shareAcknowledge, body, this.#timeoutMs)
-      const response = await this.#watch(connection, asked, named, 0)
+      const response = await this.#watch(connection, asked, named.length ? named : this.#owned(), 0)
       if (isRenewAck) this.#lockMs = response.acquisitionLockTimeoutMs || this.#lockMs
       for (const [partition, { errorCode }] of this.#paired(response.responses)) {
         this.#settle(partition, errorCode, sentAtMs, result)
       }
+      this.#onCancelled(response.cancelledJobs)
     })
+  }
+
+  #onCancelled(cancelled: CancelledJobs): void {
+    for (const { topicId, partition, offsets } of cancelled) {
+      const locks = this.#partitions.get(`${topicId}/${partition}`)?.locks
+      for (const offset of offsets) locks?.onCancelled(offset)
+    }
   }
 
   /** Removes a partition from the broker's session until the next fetch. Never rejects. */
@@ -322,7 +342,8 @@ export class ShareSession {
     if (connection !== this.#connection) {
       throw new ClientError('closed', 'the share session has ended')
     }
-    this.#throttledUntilMs = this.#cluster.clock.monotonicMs() + response.throttleTimeMs
+    this.#answeredAtMs = this.#cluster.clock.monotonicMs()
+    this.#throttledUntilMs = this.#answeredAtMs + response.throttleTimeMs
     check(response.errorCode, response.errorMessage || `share group ${group} on node ${nodeId}`)
     this.#epoch = (this.#epoch % EPOCH_MAX) + 1
     return response

@@ -8,6 +8,13 @@ export interface KeyCount {
   retrying: number
 }
 
+/** The records that are unfinished, and yet not counted. */
+export interface LeftOut {
+  /** The keys that may have such records among those that have not opened. */
+  readonly keyIds: ReadonlySet<number>
+  isLeftOut(offset: number, keyId: number): boolean
+}
+
 /** Above this number of keys, those with the fewest records are forgotten. */
 const COUNTED_KEYS_MAX = 100_000
 
@@ -16,6 +23,8 @@ const totalOf = ({ waiting, running, retrying }: KeyCount) => waiting + running 
 export class KeyCounts {
   /** The only key that is counted, if not all are. */
   readonly keyId: number | undefined
+  /** The sums over all counted keys. */
+  readonly total = { waiting: 0, running: 0, retrying: 0 }
   readonly #counts = new Map<number, KeyCount>()
 
   constructor(keyId?: number) {
@@ -31,6 +40,7 @@ export class KeyCounts {
       this.#counts.set(keyId, known)
     }
     known[state] += count
+    this.total[state] += count
   }
 
   /** Returns the keys with the most records, longest first. */

@@ -1,6 +1,7 @@
 /**
  * Plays random histories with skewed keys against a share-partition whose keys take turns. Writes
- * are slow, repeated or lost with their leader, and reads stall. A model checks each delivery.
+ * are slow, repeated or lost with their leader, reads stall, and records are cancelled. A model
+ * checks each delivery.
  */
 
 import assert from 'node:assert/strict'
@@ -17,6 +18,8 @@ import { Queue } from './testing/queue-fixture.ts'
 const STEPS = 400
 const BACKOFF_MS = 40
 const KEYS = [...'aaaaaaaabbbbccde--']
+
+const idOf = (key: string) => keyIdOf(key === '-' ? null : Buffer.from(key))
 
 class Model {
   readonly #random: SimRandom
@@ -51,11 +54,28 @@ class Model {
     if (this.#isSmall) this.#queue.limit({ keys: 3 + random.below(6), open, starts: 10_000 })
   }
 
-  play(): void {
+  #isCancelled(offset: number): boolean {
+    const key = this.#queue.keys[offset]!
+    return this.#queue.cancellations.covers(offset, idOf(key))
+  }
+
+  /** Cancels one record, or all of its key so far. */
+  #cancel(): void {
+    const { keys, cancellations, partition } = this.#queue
+    if (keys.length === 0) return
+    const offset = this.#random.below(keys.length)
+    const keyId = idOf(keys[offset]!)
+    if (this.#random.below(4) > 0) cancellations.jobs.set(offset, keyId)
+    else cancellations.keys.set(keyId, keys.length)
+    partition.onCancelled([keyId])
+  }
+
+  play(cancels: boolean): void {
     const queue = this.#queue
     const draw = (count: number) => this.#random.below(count)
     for (let step = 0; step < STEPS; step++) {
       const kind = draw(100)
+      if (cancels && draw(10) === 0) this.#cancel()
       if (kind < 12) this.#add(1 + draw(20))
       else if (kind < 40) this.#take(1 + draw(8), draw(3) === 0 ? draw(4) : undefined)
       else if (kind < 62) this.#end(draw(5) === 0 ? 'release' : 'accept', 2)
@@ -70,6 +90,13 @@ class Model {
       this.#settle()
       if (queue.settings.keyRateLimit > 0) queue.pass(queue.settings.keyRateIntervalMs)
       this.#take(50)
+    }
+    // A cancelled record goes when it is first in line.
+    for (let round = 0; cancels && round < 20; round++) {
+      this.#end('accept', 1)
+      this.#settle()
+      queue.pass(queue.settings.keyRateIntervalMs)
+      assert.deepEqual(this.#take(50), [])
     }
     this.#settle()
     assert.deepEqual(this.#unfinished(), [], 'skipped')
@@ -91,11 +118,15 @@ class Model {
     }
   }
 
-  /** The records whose end is not stored. */
+  /** The records that are not cancelled, and whose end is not stored. */
   #unfinished(key?: string): number[] {
     const { keys, removed } = this.#queue
     return [...keys.keys()].filter(
-      (at) => keys[at] === (key ?? keys[at]) && !removed.has(at) && !this.#stored.has(at),
+      (at) =>
+        keys[at] === (key ?? keys[at]) &&
+        !removed.has(at) &&
+        !this.#stored.has(at) &&
+        !this.#isCancelled(at),
     )
   }
 
@@ -109,6 +140,7 @@ class Model {
       const key = queue.keys[offset]!
       const earlier = this.#unfinished(key).filter((one) => one < offset)
       assert.ok(!this.#stored.has(offset), `${offset} is delivered after its end`)
+      assert.ok(!this.#isCancelled(offset), `${offset} is delivered after its cancellation`)
       assert.ok(!this.#held.has(offset), `${offset} is delivered twice`)
       assert.ok(
         earlier.every((one) => this.#started.has(one)),
@@ -152,8 +184,8 @@ class Model {
     // Job IDs and retention depend on what the stored state says about each record.
     const progress = new Progress([queue.stored])
     for (const [offset, key] of queue.keys.entries()) {
-      if (queue.removed.has(offset)) continue
-      const isFinished = progress.isFinished(offset, keyIdOf(key === '-' ? null : Buffer.from(key)))
+      if (queue.removed.has(offset) || this.#isCancelled(offset)) continue
+      const isFinished = progress.isFinished(offset, idOf(key))
       if (isFinished !== this.#stored.has(offset)) assert.fail(`the stored state of ${offset}`)
     }
   }
@@ -190,16 +222,21 @@ class Model {
       return
     }
     const counts = new KeyCounts(keyIdOf(Buffer.from('a')))
-    assert.ok(queue.partition.countKeys(counts))
+    const leftOut = {
+      keyIds: new Set([idOf('a')]),
+      isLeftOut: (at: number) => this.#isCancelled(at),
+    }
+    assert.ok(queue.partition.countKeys(counts, leftOut))
     const { waiting = 0, running = 0, retrying = 0 } = counts.longest(1)[0] ?? {}
     assert.equal(waiting + running + retrying, this.#unfinished('a').length)
     const progress = new Progress([queue.stored])
     const lag = progress.countUnfinished(0, queue.keys.length) + progress.waitingCount
     const holes = queue.stored.keyStates.length > 0 ? 0 : queue.removed.size
     const excess = lag - this.#unfinished().length
-    assert.ok(excess >= 0 && excess <= holes, `the lag is off by ${excess}`)
+    const cancelled = [...queue.keys.keys()].filter((at) => this.#isCancelled(at)).length
+    assert.ok(excess >= 0 && excess <= holes + cancelled, `the lag is off by ${excess}`)
     const { keyConcurrency, keyRateLimit } = queue.settings
-    if (keyRateLimit > 0) return
+    if (keyRateLimit > 0 || cancelled > 0) return
     const mayRun = (key: string) =>
       this.#unfinished(key)
         .slice(0, (key !== '-' && keyConcurrency) || undefined)
@@ -217,10 +254,11 @@ class Model {
 }
 
 describe('coordinator/share/key-turns (model)', () => {
-  it('keeps order, limits and fairness through failovers', () => {
+  it('keeps order, limits and fairness through failovers and cancellations', () => {
     for (const seed of seeds(40)) {
       try {
-        new Model(seed).play()
+        new Model(seed).play(false)
+        new Model(seed).play(true)
       } catch (cause) {
         throw new Error(`seed ${seed}: ${(cause as Error).message}`, { cause })
       }

@@ -84,12 +84,19 @@ export interface KeyRecords {
   readonly open: readonly number[]
 }
 
+export type IsCancelled = (offset: number, keyId: number) => boolean
+
 type StoredKeys = Pick<KeyState, 'keys' | 'pastStarts'>
 
 export class KeyTurns {
   /** True if a key waits for the next write. */
   needsWrite = false
+  /** The waiting records that were cancelled. They count as having opened and finished. */
+  readonly dropped = { count: 0, endOffset: 0 }
   readonly #clock: Pick<Clock, 'nowMs'>
+  readonly #isCancelled: IsCancelled
+  /** The keys that may have cancelled records. */
+  readonly #cancelled = new Set<Key>()
   #limits: KeyLimits
   readonly #keys = new Map<number, Key>()
   readonly #lists = new OffsetLists()
@@ -123,8 +130,14 @@ export class KeyTurns {
   #openKeysMax = Number.POSITIVE_INFINITY
   #openKeyCount = 0
 
-  constructor(clock: Pick<Clock, 'nowMs'>, limits: KeyLimits, stored: StoredKeys) {
+  constructor(
+    clock: Pick<Clock, 'nowMs'>,
+    limits: KeyLimits,
+    stored: StoredKeys,
+    isCancelled: IsCancelled,
+  ) {
     this.#clock = clock
+    this.#isCancelled = isCancelled
     this.#limits = limits
     this.#past.add(stored.pastStarts)
     this.needsWrite = this.#past.outlasts(this.#windowToMs)
@@ -213,6 +226,51 @@ export class KeyTurns {
     return this.#keys.has(keyId)
   }
 
+  isWaiting(offset: number, keyId: number): boolean {
+    const key = this.#keys.get(keyId)
+    return key?.hasWaiting === true && offset >= key.position
+  }
+
+  /** Whether a record of the key below this offset has opened, and its end is not stored. */
+  hasOpen(keyId: number, belowOffset: number): boolean {
+    return (this.#keys.get(keyId)?.open?.[0] ?? belowOffset) < belowOffset
+  }
+
+  countWaiting(keyId: number, test: (offset: number) => boolean): number {
+    return this.#lists.count(this.#keys.get(keyId)!, test)
+  }
+
+  onCancelled(keyId: number): void {
+    const key = this.#keys.get(keyId)
+    if (key !== undefined) this.#cancelled.add(key)
+  }
+
+  /** Drops the cancelled records that are first in their lists, and returns the open ones. */
+  takeCancelled(): number[] {
+    const open: number[] = []
+    for (const key of this.#cancelled) {
+      this.#dropCancelled(key)
+      for (const offset of key.open ?? []) if (this.#isCancelled(offset, key.id)) open.push(offset)
+      this.#review(key)
+    }
+    this.#cancelled.clear()
+    return open
+  }
+
+  /** Only the first records of a list can go, because all that is stored of it is a position. */
+  #dropCancelled(key: Key): void {
+    const { length } = key
+    while (key.length > 0 && this.#isCancelled(this.#lists.first(key), key.id)) {
+      key.position = this.#lists.shift(key) + 1
+    }
+    if (key.length === length) return
+    this.dropped.count += length - key.length
+    this.dropped.endOffset = Math.max(this.dropped.endOffset, key.position)
+    this.#visits += length - key.length
+    this.#change(key)
+    this.needsWrite = true
+  }
+
   /** Forgets resting keys for as long as their deliveries fit among `pastMax` past starts. */
   retire(pastMax: number): void {
     this.#past.expire(this.#clock.nowMs())
@@ -264,6 +322,7 @@ export class KeyTurns {
   /** Adds a record that an earlier leader has opened. They precede all waiting records. */
   addOpen(offset: number, keyId: number): void {
     this.#open(this.#keyOf(keyId), offset)
+    if (this.#isCancelled(offset, keyId)) this.onCancelled(keyId)
   }
 
   /** Adds a record from the frontier on. A key that is behind gets it from `addMissed`. */
@@ -353,6 +412,7 @@ export class KeyTurns {
       const key = line.shift()
       if (key === undefined) break
       key.isInLine = false
+      this.#dropCancelled(key)
       if (!this.#mayHaveTurn(key)) {
         this.#review(key)
         continue
@@ -512,6 +572,7 @@ export class KeyTurns {
 
   #push(key: Key, offset: number): void {
     this.#lists.push(key, offset)
+    if (this.#isCancelled(offset, key.id)) this.#cancelled.add(key)
     if (key.length === 1) this.#review(key)
   }
 

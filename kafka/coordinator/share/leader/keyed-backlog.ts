@@ -15,8 +15,8 @@ import { type KeyState, NO_POSITION } from '../key-positions.ts'
 import { ACQUIRED, ARCHIVED, AVAILABLE, WITHHELD } from '../state-batches.ts'
 import type { BatchSource, LogBatch, OffsetRange } from './delivery.ts'
 import type { InFlight, Range } from './in-flight.ts'
-import type { KeyCounts } from './key-counts.ts'
-import { KeyTurns } from './key-turns.ts'
+import type { KeyCounts, LeftOut } from './key-counts.ts'
+import { type IsCancelled, KeyTurns } from './key-turns.ts'
 import { NOTHING, type ScanLimits, type ScanUsage } from './scan-budget.ts'
 import type { DeliverySettings } from './settings.ts'
 
@@ -63,6 +63,7 @@ export class KeyedBacklog {
     clock: Pick<Clock, 'nowMs'>,
     flight: InFlight,
     settings: DeliverySettings,
+    isCancelled: IsCancelled,
     stored?: KeyState & { readonly startOffset: number },
   ) {
     this.#clock = clock
@@ -72,7 +73,8 @@ export class KeyedBacklog {
       const isOld = key.position !== NO_POSITION && key.position < stored!.startOffset
       return isOld ? { ...key, position: stored!.startOffset } : key
     })
-    this.turns = new KeyTurns(clock, settings, { keys, pastStarts: stored?.pastStarts ?? [] })
+    const pastStarts = stored?.pastStarts ?? []
+    this.turns = new KeyTurns(clock, settings, { keys, pastStarts }, isCancelled)
     this.#scannedTo = flight.startOffset
     this.#caughtUpTo = this.turns.firstWaiting
     this.#frontier = flight.endOffset
@@ -273,6 +275,26 @@ export class KeyedBacklog {
     }
     this.#frontier = Math.max(this.#frontier, (opened.at(-1) ?? -1) + 1)
     this.#waitingCount = Math.max(0, this.#waitingCount - opened.length)
+    this.#countDropped()
+  }
+
+  /** Drops the cancelled records that are waiting, and returns the open ones. */
+  takeCancelled(): number[] {
+    const open = this.turns.takeCancelled()
+    this.#countDropped()
+    return open
+  }
+
+  #countDropped(): void {
+    const { dropped } = this.turns
+    this.#frontier = Math.max(this.#frontier, dropped.endOffset)
+    this.#waitingCount = Math.max(0, this.#waitingCount - dropped.count)
+    dropped.count = 0
+  }
+
+  /** True if the stored state has no record of the key below this offset that has opened. */
+  isClearOf(keyId: number, belowOffset: number): boolean {
+    return this.#knowsOpen && this.#unsure === 'no' && !this.turns.hasOpen(keyId, belowOffset)
   }
 
   #lineUpDue(): void {
@@ -329,14 +351,15 @@ export class KeyedBacklog {
   }
 
   /** Adds the unfinished records that have been scanned. Returns false if some are missing. */
-  count(counts: KeyCounts): boolean {
+  count(counts: KeyCounts, { keyIds, isLeftOut }: LeftOut): boolean {
     if (!this.#knowsOpen || this.turns.isAnyBehind) return false
     const nowMs = this.#clock.nowMs()
     for (const { id, waiting, firstWaiting, open } of this.turns.records(counts.keyId)) {
-      if (waiting > 0) counts.add(id, firstWaiting, 'waiting', waiting)
+      const leftOut = keyIds.has(id) ? this.turns.countWaiting(id, (one) => isLeftOut(one, id)) : 0
+      if (waiting > leftOut) counts.add(id, firstWaiting, 'waiting', waiting - leftOut)
       for (const offset of open) {
         const range = this.#flight.at(offset)
-        if (range === undefined) continue
+        if (range === undefined || isLeftOut(offset, id)) continue
         const idle = range.dueMs > nowMs ? 'retrying' : 'waiting'
         counts.add(id, offset, range.deliveryState === ACQUIRED ? 'running' : idle)
       }

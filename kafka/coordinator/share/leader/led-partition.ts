@@ -4,7 +4,8 @@
  *
  * Invariants: at most one write is in flight, and an acknowledgement succeeds only once it is
  * replicated. Changes are never rolled back: a write is repeated until it succeeds, and if it is
- * fenced, this object is closed and its successor loads the stored state.
+ * fenced, this object is closed and its successor loads the stored state. So it is if a
+ * cancellation is not replicated, and no write overtakes one.
  */
 
 import { Backoff } from '../../../../base/backoff.ts'
@@ -23,6 +24,7 @@ import {
 import type { Failure } from '../../../api/spec.ts'
 import type { DataWaiter } from '../../../broker.ts'
 import { ScheduledTask, type Timers } from '../../timers.ts'
+import type { Cancellations } from '../cancellations.ts'
 import {
   operation,
   type ShareStateClient,
@@ -56,6 +58,10 @@ export interface LedPartitionDeps {
   readonly scanBudget: ScanBudget
   nextWriteId(): number
   settingsOf(groupId: string, topic: string): DeliverySettings
+  /** Returns undefined unless the replica leads a queue whose jobs can be cancelled. */
+  cancellationsOf(replica: ShareReplica): Cancellations | undefined
+  /** Called when a member may hold a cancelled record. */
+  onAborting(partition: LedPartition): void
   onClosed(partition: LedPartition): void
 }
 
@@ -81,6 +87,10 @@ type OpenState = Pick<
   | 'withheldCount'
   | 'firstReady'
   | 'countKeys'
+  | 'stateOf'
+  | 'isClearOf'
+  | 'isAborting'
+  | 'cancelledOf'
 >
 type Reply = (failure: Failure | undefined) => void
 
@@ -155,6 +165,7 @@ export class LedPartition implements Flushable, DataWaiter {
   readonly #sessions = new Set<RecordWaiter>()
   #phase: Phase = { name: 'unloaded' }
   #mayHaveRecords = false
+  #cancellations: Cancellations | undefined
 
   constructor(deps: LedPartitionDeps, key: ShareKey, replica: ShareReplica) {
     const { groupId } = key
@@ -247,7 +258,7 @@ export class LedPartition implements Flushable, DataWaiter {
     const phase = this.#phase
     // Without the lease, another leader may exist, and records may have been accepted there.
     if (phase.name !== 'delivering' || !this.replica.lease.isHeld) return undefined
-    if (this.#settings().isPaused) return undefined
+    if (this.#settings().isPaused || !this.#knowsCancellations(phase)) return undefined
     const { state, tasks } = phase
     const { timers } = this.#deps
     this.#scanKeys(phase)
@@ -267,6 +278,7 @@ export class LedPartition implements Flushable, DataWaiter {
     const use = state.isScanFull ? 'limited-keys' : 'keys'
     this.#keyReader.begin(this.#settings().isolation, use, chunkCache)
     state.scanKeys(this.#keyReader)
+    if (state.isAborting) this.#deps.onAborting(this)
     if (probe.deleted > deleted) {
       this.#warn('Records were deleted before their share group finished them', {
         event: 'share.records_deleted',
@@ -278,6 +290,28 @@ export class LedPartition implements Flushable, DataWaiter {
       const warn = () => this.#warn(message, { event: 'share.waiting_limit_reached' })
       this.#waitingLine.write(clock, warn)
     }
+  }
+
+  #knowsCancellations(loaded: Loaded): boolean {
+    if (!loaded.state.isKeyed) return true
+    const current = this.#deps.cancellationsOf(this.replica)
+    if (current !== this.#cancellations && this.#cancellations?.unreplicated !== undefined) {
+      // The write finds out whether the state has skipped records for nothing.
+      this.#requireWrite(loaded)
+      return false
+    }
+    this.#cancellations = current
+    return current?.isComplete ?? true
+  }
+
+  /** Called when more records of these keys are cancelled, and when all cancellations are known. */
+  onCancelled(keyIds: Iterable<number>): void {
+    const loaded = this.#loaded
+    if (loaded === undefined || !this.#knowsCancellations(loaded)) return
+    loaded.state.onCancelled(keyIds)
+    if (loaded.state.isAborting) this.#deps.onAborting(this)
+    this.#scanSoon()
+    this.#wake()
   }
 
   /** Keys are also read while no member fetches, so that they are in line for the next slot. */
@@ -342,7 +376,9 @@ export class LedPartition implements Flushable, DataWaiter {
     const [phase, loaded] = [this.#phase, this.#loaded]
     this.#phase = { name: 'closed' }
     // This write is fenced if the next leader has already loaded the state.
-    if (loaded?.state.hasNewLocks) void states.perform(this.#changesOf(loaded))
+    if (loaded?.state.hasNewLocks && this.#cancellations?.unreplicated === undefined) {
+      void states.perform(this.#changesOf(loaded))
+    }
     if (loaded !== undefined) this.#deps.scanBudget.release(loaded.state)
     this.#permits.close()
     this.#reader.close()
@@ -410,9 +446,12 @@ export class LedPartition implements Flushable, DataWaiter {
         ...range,
       })
     }
+    const isCancelled = (offset: number, keyId: number) =>
+      this.#cancellations?.covers(offset, keyId) === true
+    const own = { settings: this.#settings, onDropped, isCancelled }
     const loaded: Loaded = {
       name: 'delivering',
-      state: new SharePartition({ ...this.#deps, settings: this.#settings, onDropped }, result),
+      state: new SharePartition({ ...this.#deps, ...own }, result),
       stateEpoch: result.stateEpoch,
       tasks: {
         lockWrite: new ScheduledTask(() => loaded.state.hasNewLocks && this.#requireWrite(loaded)),
@@ -428,6 +467,7 @@ export class LedPartition implements Flushable, DataWaiter {
         }),
         scan: new ScheduledTask(() => {
           if (this.replica.reads.checkReader(this.#leaderEpoch) !== NONE) return
+          if (!this.#knowsCancellations(loaded)) return
           this.#scanKeys(loaded)
           this.#wake()
         }),
@@ -458,7 +498,9 @@ export class LedPartition implements Flushable, DataWaiter {
     loaded.write = replies
     loaded.nextWrite = undefined
     let endsDoubt = loaded.name === 'in-doubt'
-    let { errorCode } = await states.perform(write)
+    const unreplicated = this.#cancellations?.unreplicated
+    const isSound = unreplicated === undefined || (await unreplicated)
+    let errorCode = isSound ? (await states.perform(write)).errorCode : NOT_LEADER_OR_FOLLOWER
     for (let tries = 1; errorCode === COORDINATOR_NOT_AVAILABLE && !this.isClosed; tries++) {
       probe.stateWritesFailed++
       if (tries === 1) {

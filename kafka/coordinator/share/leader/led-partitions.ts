@@ -6,6 +6,7 @@ import {
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../../../base/wire/errors.ts'
+import type { CancelledJobs } from '../../../../base/wire/messages/shared-fields.ts'
 import type { DataPort } from '../../../broker.ts'
 import { Timers } from '../../timers.ts'
 import { keyText, type ShareKey } from '../records.ts'
@@ -18,7 +19,7 @@ import { roomOf, ScanBudget } from './scan-budget.ts'
 export interface LedPartitionsDeps
   extends Omit<
     LedPartitionDeps,
-    'timers' | 'probe' | 'chunkCache' | 'scanBudget' | 'nextWriteId' | 'onClosed'
+    'timers' | 'probe' | 'chunkCache' | 'scanBudget' | 'nextWriteId' | 'onAborting' | 'onClosed'
   > {
   readonly data: DataPort
   /** `client.state.max.bytes` */
@@ -34,6 +35,8 @@ export class LedPartitions {
   readonly timers: Timers
   readonly #deps: LedPartitionsDeps & LedPartitionDeps
   readonly #partitions = new Map<string, LedPartition>()
+  /** The share-partitions in which a member may hold a cancelled record. */
+  readonly #aborting = new Set<LedPartition>()
   #writeId = 0
   #isClosed = false
 
@@ -50,7 +53,11 @@ export class LedPartitions {
         this.#writeId = Math.max(this.#writeId + 1, Math.floor(deps.clock.nowMs()) * 1000)
         return this.#writeId
       },
-      onClosed: ({ key }) => this.#partitions.delete(keyText(key)),
+      onAborting: (partition) => this.#aborting.add(partition),
+      onClosed: (partition) => {
+        this.#partitions.delete(keyText(partition.key))
+        this.#aborting.delete(partition)
+      },
     }
   }
 
@@ -65,6 +72,16 @@ export class LedPartitions {
 
   find(key: ShareKey): LedPartition | undefined {
     return this.#partitions.get(keyText(key))
+  }
+
+  cancelledOf({ groupId, memberId }: { groupId: string; memberId: string }): CancelledJobs {
+    const found: CancelledJobs[number][] = []
+    for (const led of this.#aborting) {
+      if (!led.state?.isAborting) this.#aborting.delete(led)
+      const offsets = led.key.groupId === groupId ? led.state?.cancelledOf(memberId) : undefined
+      if (offsets?.length) found.push({ ...led.key, offsets })
+    }
+    return found
   }
 
   /** Returns an error code unless this node leads the partition. The caller must `retain` it. */

@@ -29,6 +29,14 @@ export class OffsetLists {
     return list.length === 0 ? Number.POSITIVE_INFINITY : this.#offsets[list.head]!
   }
 
+  count(list: OffsetList, test: (offset: number) => boolean): number {
+    let count = 0
+    for (let left = list.length, slot = list.head; left > 0; left--, slot = this.#links[slot]!) {
+      if (test(this.#offsets[slot]!)) count++
+    }
+    return count
+  }
+
   push(list: OffsetList, offset: number): void {
     let slot = this.#free
     if (slot !== NONE) this.#free = this.#links[slot]!

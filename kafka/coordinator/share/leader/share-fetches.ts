@@ -22,6 +22,7 @@ import type {
   ShareAcknowledgeRequest,
   ShareAcknowledgeResponse,
 } from '../../../../base/wire/messages/79-share-acknowledge.ts'
+import type { CancelledJobs } from '../../../../base/wire/messages/shared-fields.ts'
 import type { RequestContext } from '../../../api/request-context.ts'
 import type { Failure } from '../../../api/spec.ts'
 import type { Member, ShareFetchesPort, ShareReader } from '../../../share-ports.ts'
@@ -118,7 +119,12 @@ export class ShareFetches implements ShareFetchesPort {
       }
     }
     const { keepsLocks } = session
-    return { ...results.toFetchResponse(this.#lockDurationMs(session)), keepsLocks }
+    const response = results.toFetchResponse(this.#lockDurationMs(session))
+    return { ...response, keepsLocks, cancelledJobs: this.#cancelledOf(session) }
+  }
+
+  #cancelledOf(session: ShareSession): CancelledJobs {
+    return session.keepsLocks ? this.partitions.cancelledOf(session) : []
   }
 
   extendLocks({ groupId, memberId }: Member, extraMs: number): void {
@@ -167,7 +173,8 @@ export class ShareFetches implements ShareFetchesPort {
     const lockDurationMs = this.#lockDurationMs(session)
     if (request.shareSessionEpoch === CLOSE_EPOCH) this.#end(session, true)
     await Promise.all(writes)
-    return results.toAcknowledgeResponse(lockDurationMs)
+    const response = results.toAcknowledgeResponse(lockDurationMs)
+    return { ...response, cancelledJobs: this.#cancelledOf(session) }
   }
 
   /** Returns an error message if no session may be opened. */

@@ -41,7 +41,8 @@ import {
   type OffsetRange,
 } from './delivery.ts'
 import { InFlight, type Range } from './in-flight.ts'
-import type { KeyCounts } from './key-counts.ts'
+import type { KeyCounts, LeftOut } from './key-counts.ts'
+import type { IsCancelled } from './key-turns.ts'
 import { DUE_NOW, KeyedBacklog } from './keyed-backlog.ts'
 import type { ShareProbe } from './probe.ts'
 import { NOTHING, type ScanBudget } from './scan-budget.ts'
@@ -53,6 +54,8 @@ export interface SharePartitionDeps {
   /** The owner must release this object from the budget. */
   readonly scanBudget: ScanBudget
   settings(): DeliverySettings
+  /** A cancelled record is never delivered again. It applies only while keys take turns. */
+  readonly isCancelled: IsCancelled
   /** Returns a positive number that no other write of this leader epoch has. */
   nextWriteId(): number
   /** Reports records that are archived without the knowledge of any consumer. */
@@ -80,6 +83,8 @@ export class SharePartition {
   #writeId: number
   /** The offsets of spare deliveries that their holders process alone. */
   readonly #alone = new Set<number>()
+  /** The cancelled records that are still held. */
+  readonly #aborting = new Set<number>()
   /** The members whose locks are stored. */
   readonly #keepers = new Set<string>()
   #hasNewLocks = false
@@ -106,6 +111,7 @@ export class SharePartition {
         deps.clock,
         this.#flight,
         this.#settings,
+        deps.isCancelled,
         keys && { ...keys, startOffset },
       )
     }
@@ -186,8 +192,56 @@ export class SharePartition {
   }
 
   /** Counts the unfinished records below `inFlight.endOffset`. Returns false if it cannot yet. */
-  countKeys(counts: KeyCounts): boolean {
-    return this.#keyed?.count(counts) ?? false
+  countKeys(counts: KeyCounts, leftOut: LeftOut): boolean {
+    return this.#keyed?.count(counts, leftOut) ?? false
+  }
+
+  stateOf(offset: number, keyId: number): 'waiting' | 'running' | 'finished' {
+    const state = this.#flight.at(offset)?.deliveryState
+    if (state === ACQUIRED) return 'running'
+    if (state !== undefined) return state === ARCHIVING ? 'finished' : 'waiting'
+    const isWaiting =
+      offset >= this.#flight.endOffset || this.#keyed?.turns.isWaiting(offset, keyId)
+    return isWaiting ? 'waiting' : 'finished'
+  }
+
+  isClearOf(keyId: number, belowOffset: number): boolean {
+    return this.#keyed?.isClearOf(keyId, belowOffset) ?? false
+  }
+
+  get isAborting(): boolean {
+    return this.#aborting.size > 0
+  }
+
+  /** Returns the cancelled records that the member holds. */
+  cancelledOf(memberId: string): number[] {
+    return [...this.#aborting].filter((offset) => this.#flight.at(offset)?.holder === memberId)
+  }
+
+  /** Called when more records of these keys are cancelled. */
+  onCancelled(keyIds: Iterable<number>): void {
+    for (const keyId of keyIds) this.#keyed?.turns.onCancelled(keyId)
+    this.#applyCancellations()
+  }
+
+  #applyCancellations(): void {
+    const open = this.#keyed?.takeCancelled() ?? []
+    for (const offset of open) {
+      // A record that has failed before its cancellation still gets its dead letter.
+      if (this.#flight.at(offset)?.deliveryState !== ARCHIVING) this.#aborting.add(offset)
+    }
+    if (open.length > 0) this.#archiveCancelled()
+  }
+
+  /** A cancelled record keeps its lock, because the limits of its key apply while it runs. */
+  #archiveCancelled(): void {
+    for (const offset of this.#aborting) {
+      const state = this.#flight.at(offset)?.deliveryState
+      if (state === ACQUIRED) continue
+      this.#aborting.delete(offset)
+      if (state === undefined) continue
+      this.#flight.update(offset, offset, state, (range) => this.#settle(range, ARCHIVED))
+    }
   }
 
   /** Gives up the permits that a later load would count as used. Returns true if there were any. */
@@ -239,6 +293,9 @@ export class SharePartition {
       return
     }
     const deleted = keyed.scan(log, scanBudget.update(this, keyed.usage))
+    const { waitingCount } = keyed
+    this.#applyCancellations()
+    if (keyed.isFull && keyed.waitingCount < waitingCount) log.defer()
     scanBudget.update(this, keyed.usage)
     if (deleted !== undefined) this.#onDeleted(deleted)
     // Keys stop taking turns only once their positions have been removed.
@@ -516,6 +573,7 @@ export class SharePartition {
         else this.#retry(range, RELEASED, false, delayMs)
       })
     }
+    this.#archiveCancelled()
     return undefined
   }
 
@@ -603,6 +661,7 @@ export class SharePartition {
   #updateHeld(change: (range: Range) => void): void {
     this.#refreshSettings()
     this.#flight.update(0, this.#flight.endOffset - 1, ACQUIRED, change)
+    this.#archiveCancelled()
   }
 
   /** Returns the records that are stored as archiving, provided that no write is in flight. */
@@ -702,7 +761,7 @@ export class SharePartition {
     }
     if (settings === before) return
     if (settings.isKeyed && this.#keyed === undefined) {
-      this.#keyed = new KeyedBacklog(this.#deps.clock, flight, settings)
+      this.#keyed = new KeyedBacklog(this.#deps.clock, flight, settings, this.#deps.isCancelled)
       this.#keyed.awaitWrite()
       this.#hasChanges = true
     }

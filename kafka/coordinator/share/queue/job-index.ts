@@ -2,8 +2,8 @@
  * Finds the jobs of a partition by ID, and the delayed ones by time. Its typed arrays
  * hold neither the IDs nor the contents, so each job takes the same small amount of memory.
  *
- * Invariant: slots are in offset order. A removed slot stays in the table and the heap until the
- * arrays are rebuilt.
+ * Invariant: slots are in offset order. A removed or ended slot stays in the table and the heap
+ * until the arrays are rebuilt.
  */
 import { hash } from 'node:crypto'
 import { assert } from '../../../../base/assert.ts'
@@ -14,13 +14,18 @@ export interface IndexedJob {
   readonly token: number
   readonly keyId: number
   readonly isDelayed: boolean
-  /** When a delayed job is due, or until when any other job is remembered at least. */
+  /** When a delayed job is due, when a job has ended, or else until when it is remembered. */
   readonly timeMs: number
+  /** How long its outcome is kept, or 0 if it gets none. */
+  readonly keepMs: number
+  /** The offset of the step that has ended the job, or -1. */
+  readonly endOffset: number
 }
 
 const REMOVED = 0
 const DELAYED = 1
 const QUEUED = 2
+const ENDED = 3
 /** Three words of the ID's digest, and the token. */
 const WORDS = 4
 const CAPACITY_MIN = 16
@@ -32,6 +37,9 @@ export class JobIndex {
   #offsets = new Float64Array(0)
   #times = new Float64Array(0)
   #keyIds = new Float64Array(0)
+  #keeps = new Uint32Array(0)
+  /** The offset and the time of each end. It is empty until a job ends. */
+  #ends = new Float64Array(0)
   /** An open-addressing hash table of slots plus one. */
   #table = new Uint32Array(1)
   /** A binary heap of the delayed slots, by time and then by offset. */
@@ -51,7 +59,7 @@ export class JobIndex {
 
   /** Infinity if no job is delayed. */
   get nextDueMs(): number {
-    while (this.#heapSize > 0 && this.#states[this.#heap[0]!] === REMOVED) this.#pop()
+    while (this.#heapSize > 0 && this.#states[this.#heap[0]!] !== DELAYED) this.#pop()
     return this.#heapSize === 0 ? Number.POSITIVE_INFINITY : this.#times[this.#heap[0]!]!
   }
 
@@ -60,8 +68,13 @@ export class JobIndex {
     return slot < 0 || this.#states[slot] === REMOVED ? undefined : this.#jobAt(slot)
   }
 
+  at(offset: number): IndexedJob | undefined {
+    const slot = this.#slotAt(offset)
+    return slot < 0 ? undefined : this.#jobAt(slot)
+  }
+
   /** Replaces the job with this ID, or with undefined only removes it. */
-  set(id: string, job: IndexedJob | undefined): void {
+  set(id: string, job: Omit<IndexedJob, 'endOffset'> | undefined): void {
     if (job !== undefined && this.#used === this.#states.length) this.#rebuild()
     const digest = digestOf(id)
     const cell = this.#cellOf(digest, 0)
@@ -74,12 +87,45 @@ export class JobIndex {
     this.#offsets[slot] = job.offset
     this.#times[slot] = job.timeMs
     this.#keyIds[slot] = job.keyId
+    this.#keeps[slot] = job.keepMs
     this.#states[slot] = job.isDelayed ? DELAYED : QUEUED
     this.#table[cell] = slot + 1
     this.#size++
     if (!job.isDelayed) return
     this.#delayed++
     this.#push(slot)
+  }
+
+  /** Ends the job at this offset, unless it has ended. */
+  end(offset: number, endOffset: number, timeMs: number): void {
+    const slot = this.#slotAt(offset)
+    if (slot >= 0) this.#end(slot, endOffset, timeMs)
+  }
+
+  /** Ends the jobs of a key below an offset. */
+  endKey(keyId: number, belowOffset: number, endOffset: number, timeMs: number): void {
+    for (const slot of this.#slotsOf(keyId, belowOffset)) this.#end(slot, endOffset, timeMs)
+  }
+
+  #end(slot: number, endOffset: number, timeMs: number): void {
+    const state = this.#states[slot]
+    if (state !== DELAYED && state !== QUEUED) return
+    if (state === DELAYED) this.#delayed--
+    this.#states[slot] = ENDED
+    this.#setEnd(slot, endOffset, timeMs)
+  }
+
+  #setEnd(slot: number, endOffset: number, timeMs: number): void {
+    if (this.#ends.length === 0) this.#ends = new Float64Array(2 * this.#states.length)
+    this.#ends[2 * slot] = endOffset
+    this.#ends[2 * slot + 1] = timeMs
+  }
+
+  *#slotsOf(keyId: number, belowOffset: number): Generator<number> {
+    const keyIds = this.#keyIds.subarray(0, this.#slotFrom(belowOffset))
+    for (let slot = keyIds.indexOf(keyId); slot >= 0; slot = keyIds.indexOf(keyId, slot + 1)) {
+      yield slot
+    }
   }
 
   /** Shortens the time for which a queued job with this token is remembered. */
@@ -97,21 +143,22 @@ export class JobIndex {
     return slots.map((slot) => this.#offsets[slot]!)
   }
 
-  /** Returns the lowest offsets from `fromOffset` on, of the delayed jobs or of all. */
-  offsets(fromOffset: number, countMax: number, which: 'delayed' | 'all'): number[] {
+  /** Returns the lowest offsets from `fromOffset` on, of the jobs of one kind or of all. */
+  offsets(fromOffset: number, countMax: number, which: 'delayed' | 'outcomes' | 'all'): number[] {
     const found: number[] = []
     for (let slot = this.#slotFrom(fromOffset); slot < this.#used; slot++) {
       const state = this.#states[slot]
-      if (state === REMOVED || (state === QUEUED && which === 'delayed')) continue
+      if (state === REMOVED || (which === 'delayed' && state !== DELAYED)) continue
+      if (which === 'outcomes' && (state !== ENDED || this.#keeps[slot] === 0)) continue
       if (found.push(this.#offsets[slot]!) === countMax) break
     }
     return found
   }
 
-  countDelayed(keyId: number): number {
+  countDelayed(keyId: number, belowOffset = Number.POSITIVE_INFINITY): number {
     let count = 0
-    for (let slot = 0; slot < this.#used; slot++) {
-      if (this.#keyIds[slot] === keyId && this.#states[slot] === DELAYED) count++
+    for (const slot of this.#slotsOf(keyId, belowOffset)) {
+      if (this.#states[slot] === DELAYED) count++
     }
     return count
   }
@@ -119,34 +166,30 @@ export class JobIndex {
   /** Changes when the delayed jobs at these offsets are due. */
   postpone(offsets: readonly number[], dueMs: number): void {
     for (const offset of offsets) {
-      const slot = this.#slotFrom(offset)
-      if (this.#offsets[slot] === offset && this.#states[slot] === DELAYED)
-        this.#times[slot] = dueMs
+      const slot = this.#slotAt(offset)
+      if (this.#states[slot] === DELAYED) this.#times[slot] = dueMs
     }
     this.#rebuild()
   }
 
   /** Removes the jobs for which `test` is true, and frees memory if most are gone. */
-  removeIf(
-    test: (offset: number, isDelayed: boolean, timeMs: number, keyId: number) => boolean,
-  ): void {
+  removeIf(test: (job: IndexedJob) => boolean): void {
     for (let slot = 0; slot < this.#used; slot++) {
-      const state = this.#states[slot]
-      if (state === REMOVED) continue
-      const offset = this.#offsets[slot]!
-      if (test(offset, state === DELAYED, this.#times[slot]!, this.#keyIds[slot]!))
-        this.#remove(slot)
+      if (this.#states[slot] !== REMOVED && test(this.#jobAt(slot))) this.#remove(slot)
     }
     if (this.#states.length > CAPACITY_MIN + 4 * this.#size) this.#rebuild()
   }
 
   #jobAt(slot: number): IndexedJob {
+    const hasEnded = this.#states[slot] === ENDED
     return {
       offset: this.#offsets[slot]!,
       keyId: this.#keyIds[slot]!,
       token: this.#words[slot * WORDS + 3]!,
       isDelayed: this.#states[slot] === DELAYED,
-      timeMs: this.#times[slot]!,
+      timeMs: hasEnded ? this.#ends[2 * slot + 1]! : this.#times[slot]!,
+      keepMs: this.#keeps[slot]!,
+      endOffset: hasEnded ? this.#ends[2 * slot]! : -1,
     }
   }
 
@@ -155,6 +198,12 @@ export class JobIndex {
     if (this.#states[slot] === DELAYED) this.#delayed--
     this.#states[slot] = REMOVED
     this.#size--
+  }
+
+  /** Returns -1 if no job has this offset. */
+  #slotAt(offset: number): number {
+    const slot = this.#slotFrom(offset)
+    return this.#offsets[slot] === offset && this.#states[slot] !== REMOVED ? slot : -1
   }
 
   #slotFrom(offset: number): number {
@@ -175,13 +224,15 @@ export class JobIndex {
 
   #rebuild(): void {
     const [states, words, offsets, times] = [this.#states, this.#words, this.#offsets, this.#times]
-    const [used, keyIds] = [this.#used, this.#keyIds]
+    const [used, keyIds, keeps, ends] = [this.#used, this.#keyIds, this.#keeps, this.#ends]
     const capacity = Math.max(CAPACITY_MIN, Math.ceil(this.#size * GROWTH))
     this.#states = new Uint8Array(capacity)
     this.#words = new Int32Array(capacity * WORDS)
     this.#offsets = new Float64Array(capacity)
     this.#times = new Float64Array(capacity)
     this.#keyIds = new Float64Array(capacity)
+    this.#keeps = new Uint32Array(capacity)
+    this.#ends = new Float64Array(0)
     this.#table = new Uint32Array(2 ** Math.ceil(Math.log2(capacity * GROWTH)))
     this.#heap = new Uint32Array(capacity)
     this.#heapSize = 0
@@ -195,7 +246,9 @@ export class JobIndex {
       this.#offsets[slot] = offsets[old]!
       this.#times[slot] = times[old]!
       this.#keyIds[slot] = keyIds[old]!
+      this.#keeps[slot] = keeps[old]!
       if (states[old] === DELAYED) this.#push(slot)
+      if (states[old] === ENDED) this.#setEnd(slot, ends[2 * old]!, ends[2 * old + 1]!)
     }
   }
 

@@ -18,10 +18,22 @@ describe('kafka/coordinator/share/queue', () => {
         token: -offset - 1,
         isDelayed: offset % 3 > 0,
         timeMs: random.below(99),
+        keepMs: random.below(2),
+        endOffset: -1,
       }
       model.delete(id)
       if (random.below(4) > 0) model.set(id, job)
       index.set(id, model.get(id))
+      const other = model
+        .values()
+        .drop(random.below(2 * model.size + 1))
+        .next().value
+      if (other !== undefined) {
+        index.end(other.offset, offset, 7)
+        if (other.endOffset < 0)
+          Object.assign(other, { isDelayed: false, endOffset: offset, timeMs: 7 })
+        assert.deepEqual(index.at(other.offset), other)
+      }
       const due = [...model.values()].filter(({ isDelayed, timeMs }) => isDelayed && timeMs <= 9)
       const first = due.sort((a, b) => a.timeMs - b.timeMs).slice(0, 5)
       assert.deepEqual(

@@ -8,15 +8,18 @@ import { INVALID_REQUEST, NONE, POLICY_VIOLATION } from '../../../../base/wire/e
 import {
   ADD,
   CANCEL,
+  CANCEL_JOB,
+  CANCEL_KEY,
   CLAIM,
   CONFIRM,
   DELAY_MS_MAX,
   FIND,
   FIND_SCHEDULE,
+  FINISH,
   ID_HEADER,
   ID_LENGTH_MAX,
   type JobOperation,
-  type JobResult,
+  keepMsOf,
   OF_OTHER_SCHEDULE,
   OF_SCHEDULE,
   REPLAY,
@@ -27,6 +30,8 @@ import {
 } from '../../../../base/wire/messages/1000-queue-jobs.ts'
 import { keyIdOf } from '../../../../base/wire/queue/key-id.ts'
 import { Claims } from './claims.ts'
+import { type Decided, done, type Moment, RETRY_MS, rejected, type Situation } from './decisions.ts'
+import { Endings } from './endings.ts'
 import { type IndexedJob, JobIndex } from './job-index.ts'
 import type { Progress } from './progress.ts'
 import {
@@ -44,23 +49,6 @@ import {
 } from './records.ts'
 import { NEVER, nextTickMs, type Timing, whyInvalid } from './ticks.ts'
 
-/** The offset of the result is the step's, if there is one. */
-export interface Outcome {
-  readonly result: JobResult
-  readonly step?: Step
-}
-
-export interface Situation {
-  readonly nowMs: number
-  readonly earliestOffset: number
-  /** Undefined if it was not read, in which case no job counts as finished. */
-  readonly progress: Progress | undefined
-  /** The number of jobs that the index can still take. */
-  readonly room: number
-  /** Set while the backlog is too large for another job. */
-  readonly whyFull?: string | undefined
-}
-
 interface Schedule extends Timing {
   readonly offset: number
   readonly nextMs: number
@@ -71,16 +59,16 @@ const LOOKUPS = [ADD, FIND, REPLAY]
 /** The key ID of a control record, which has no position to wait behind. */
 const NO_RECORD = -1
 const SCHEDULES_MAX = 1000
-/** A finished job is remembered for longer than a client retries the request that added it. */
-const RETRY_MS = 70_000
-/** The same for a job whose replay was interrupted, until somebody repeats that. */
+/** A job whose replay was interrupted is remembered until somebody repeats that. */
 const UNCONFIRMED_MS = 86_400_000
 /** Ticks that an outage has delayed for longer than this are replaced by a single one. */
 const CATCH_UP_MS = 300_000
 const CONTROL_RUNS_MAX = 100_000
+export const UNREPORTED_MAX = 20_000
 
 export class Jobs {
   readonly index = new JobIndex()
+  readonly endings = new Endings(this.index)
   readonly #claims = new Claims()
   readonly schedules = new Map<string, Schedule>()
   /** The offset ranges of the control records that a group has yet to pass, for exact counts. */
@@ -92,7 +80,8 @@ export class Jobs {
   }
 
   get isEmpty(): boolean {
-    return this.index.size + this.schedules.size + this.#controlRuns.length === 0
+    const { size } = this.endings.cancellations
+    return size + this.index.size + this.schedules.size + this.#controlRuns.length === 0
   }
 
   get nextDueMs(): number {
@@ -104,7 +93,13 @@ export class Jobs {
   /** The offset from which replaying the log gives this state. Infinity if it is empty. */
   get firstOffset(): number {
     const others = [...this.index.offsets(0, 1, 'all'), this.#controlRuns[0]?.[0] ?? Infinity]
-    return Math.min(...others, ...this.waitingOffsets(0, 1))
+    return Math.min(...others, this.firmOffset)
+  }
+
+  /** The first record that is needed even if every job is finished. Infinity if there is none. */
+  get firmOffset(): number {
+    const offsets = [...this.waitingOffsets(0, 1), ...this.index.offsets(0, 1, 'outcomes')]
+    return Math.min(...offsets, this.endings.cancellations.firstOffset)
   }
 
   /** Returns the lowest offsets of delayed jobs and schedules, from `fromOffset` on. */
@@ -125,11 +120,12 @@ export class Jobs {
   replay(step: Step, offset: number, timestampMs: number): void {
     const { kind, id, token, dueMs, cron, timeZone, everyMs } = step
     const keyId = keyIdOf(step.key)
+    const keepMs = keepMsOf(step)
     if (kind === DELAYED)
-      this.index.set(id, { offset, token, keyId, isDelayed: true, timeMs: dueMs })
+      this.index.set(id, { offset, token, keyId, keepMs, isDelayed: true, timeMs: dueMs })
     if (kind === QUEUED || kind === REPLAYED) {
       const timeMs = timestampMs + (kind === QUEUED ? RETRY_MS : UNCONFIRMED_MS)
-      this.index.set(id, { offset, token, keyId, isDelayed: false, timeMs })
+      this.index.set(id, { offset, token, keyId, keepMs, isDelayed: false, timeMs })
     }
     if (kind === CANCELLED) this.index.set(id, undefined)
     if (kind === SCHEDULED)
@@ -144,10 +140,13 @@ export class Jobs {
     if (kind === UNSCHEDULED) this.schedules.delete(id)
     const ticked = kind === TICKED && this.schedules.get(id)
     if (ticked) this.schedules.set(id, { ...ticked, nextMs: dueMs })
-    const jobId = kind === TICKED ? sharedIdOf(step) : undefined
-    if (jobId !== undefined)
-      this.index.set(jobId, { offset, token: 0, keyId, isDelayed: false, timeMs: timestampMs })
+    const jobId = kind === TICKED ? (keepMs > 0 ? tickIdOf : sharedIdOf)(step) : undefined
+    if (jobId !== undefined) {
+      const timeMs = timestampMs
+      this.index.set(jobId, { offset, token: 0, keyId, keepMs, isDelayed: false, timeMs })
+    }
     if (isJob(step)) return
+    this.endings.replay(step, offset, timestampMs)
     const last = this.#controlRuns.at(-1)
     if (last?.[1] === offset) last[1]++
     else if (this.#controlRuns.length < CONTROL_RUNS_MAX)
@@ -156,10 +155,12 @@ export class Jobs {
 
   /** Whether deciding the operation depends on the progress of the groups. */
   needsProgress({ kind, id }: JobOperation): boolean {
-    return LOOKUPS.includes(kind) && this.index.get(id)?.isDelayed === false
+    if (kind === CANCEL_KEY) return true
+    const job = LOOKUPS.includes(kind) || kind === CANCEL_JOB ? this.index.get(id) : undefined
+    return job?.isDelayed === false && job.endOffset < 0
   }
 
-  decide(operation: JobOperation, situation: Situation): Outcome {
+  decide(operation: JobOperation, situation: Situation): Decided {
     const { kind, id } = operation
     if (id === '' || id.length > ID_LENGTH_MAX) {
       return rejected(INVALID_REQUEST, `An ID or name must have 1 to ${ID_LENGTH_MAX} characters.`)
@@ -175,12 +176,14 @@ export class Jobs {
     if (kind === CANCEL) {
       return this.index.get(id)?.isDelayed ? done(true, stepOf(CANCELLED, id)) : done(false)
     }
+    if (kind === CANCEL_JOB) return this.endings.cancel(operation, situation)
+    if (kind === FINISH) return this.endings.finish(operation)
     if (kind === FIND_SCHEDULE) return done(this.schedules.has(id))
     if (kind !== UNSCHEDULE) return rejected(INVALID_REQUEST, `Unknown operation ${kind}.`)
     return this.schedules.has(id) ? done(true, stepOf(UNSCHEDULED, id)) : done(false)
   }
 
-  #add(operation: JobOperation, situation: Situation): Outcome {
+  #add(operation: JobOperation, situation: Situation): Decided {
     const { nowMs, room } = situation
     const { kind, id, token, delayMs, runAtMs, key, value, headers } = operation
     const known = this.index.get(id)
@@ -206,7 +209,8 @@ export class Jobs {
     }
     if (situation.whyFull !== undefined) return rejected(POLICY_VIOLATION, situation.whyFull)
     if (room <= 0 && known === undefined) {
-      const message = 'The partition has reached queue.max.indexed.jobs jobs with a delay or an ID.'
+      const message =
+        'The partition has reached queue.max.indexed.jobs jobs with a delay, an ID or an outcome.'
       return rejected(POLICY_VIOLATION, message)
     }
     const contents = { token, dueMs, key, value, headers }
@@ -214,7 +218,7 @@ export class Jobs {
     return done(false, stepOf(stepKind, id, contents))
   }
 
-  #schedule(operation: JobOperation, nowMs: number): Outcome {
+  #schedule(operation: JobOperation, nowMs: number): Decided {
     const { id, cron, timeZone, everyMs } = operation
     const known = this.schedules.get(id)
     // Every process may declare the schedule as it starts, which must not skip a tick that is due.
@@ -230,7 +234,7 @@ export class Jobs {
 
   /** Returns a stored delay or schedule as it is now, or undefined if it has been replaced. */
   current(step: Step, offset: number): Step | undefined {
-    if (step.kind === DELAYED) return this.index.get(step.id)?.offset === offset ? step : undefined
+    if (step.kind === DELAYED) return this.index.at(offset)?.isDelayed ? step : undefined
     const schedule = step.kind === SCHEDULED ? this.schedules.get(step.id) : undefined
     return schedule?.offset === offset ? { ...step, dueMs: schedule.nextMs } : undefined
   }
@@ -245,7 +249,7 @@ export class Jobs {
    * Returns the job that a current delay or schedule becomes, or undefined if it is not due. A tick
    * whose ID an unfinished job has only stores the schedule with its next time.
    */
-  fire(step: Step, situation: Omit<Situation, 'room'>): Step | undefined {
+  fire(step: Step, situation: Moment): Step | undefined {
     const { nowMs } = situation
     if (step.dueMs > nowMs || step.dueMs === NEVER) return undefined
     if (step.kind === DELAYED) return { ...step, kind: QUEUED }
@@ -275,20 +279,24 @@ export class Jobs {
   /** Forgets the records that are gone, and returns how many of them were still to become jobs. */
   drop(isGone: (offset: number) => boolean): number {
     const before = this.waitingCount
-    this.index.removeIf(isGone)
+    this.index.removeIf(({ offset }) => isGone(offset))
     for (const [name, { offset }] of this.schedules) if (isGone(offset)) this.schedules.delete(name)
     return before - this.waitingCount
   }
 
-  forgetFinished(progress: Progress, earliestOffset: number, nowMs: number): void {
+  /** Returns steps for some of the finished jobs that still need an outcome. */
+  forgetFinished(progress: Progress, earliestOffset: number, nowMs: number): Step[] {
+    const unreported: Step[] = []
     this.#claims.expire(nowMs)
-    this.index.removeIf(
-      (offset, isDelayed, timeMs, keyId) =>
-        !isDelayed && nowMs > timeMs && progress.isIdFree(offset, keyId),
-    )
+    this.index.removeIf((job) => {
+      const step = unreported.length < UNREPORTED_MAX && this.endings.unreported(job, progress)
+      if (step) unreported.push(step)
+      return this.endings.isSpent(job, progress, nowMs)
+    })
     this.#controlRuns = this.#controlRuns.filter(
       ([, toOffset]) => toOffset > earliestOffset && !progress.isFinished(toOffset - 1, NO_RECORD),
     )
+    return unreported
   }
 
   /** Counts the control records in [fromOffset, toOffset) that a group has not passed. */
@@ -301,18 +309,8 @@ export class Jobs {
   }
 }
 
-function isOver(
-  { offset, isDelayed, keyId }: IndexedJob,
-  situation: Omit<Situation, 'room'>,
-): boolean {
-  const { earliestOffset, progress } = situation
-  return offset < earliestOffset || (!isDelayed && progress?.isIdFree(offset, keyId) === true)
-}
-
-function done(existed: boolean, step?: Step): Outcome {
-  return { result: { errorCode: NONE, existed, offset: -1 }, ...(step && { step }) }
-}
-
-function rejected(errorCode: number, errorMessage: string): Outcome {
-  return { result: { errorCode, errorMessage, existed: false, offset: -1 } }
+function isOver(job: IndexedJob, { earliestOffset, progress }: Moment): boolean {
+  const { offset, isDelayed, keyId, endOffset } = job
+  if (offset < earliestOffset || endOffset >= 0) return true
+  return !isDelayed && progress?.isIdFree(offset, keyId) === true
 }

@@ -80,6 +80,25 @@ export class Progress {
     return this.hasGroups
   }
 
+  /**
+   * Whether there are groups, and all of them have finished the records of a key below an offset.
+   * Stored batches have no keys, so `isClear` must confirm that a group has no such record open.
+   */
+  hasPassed(keyId: number, offset: number, isClear: (groupId: string) => boolean): boolean {
+    const hasPassed = (group: GroupState) => {
+      if (offset <= group.startOffset) return true
+      const position = positionOf(group, keyId)
+      const isPast = position === NO_POSITION || position >= offset
+      return offset <= (group.keyStates[0]?.frontier ?? 0) && isPast && isClear(group.groupId!)
+    }
+    return this.hasGroups && this.#groups.every(hasPassed)
+  }
+
+  /** Returns the progress of each group alone. */
+  get ofEach(): Progress[] {
+    return this.#groups.map((group) => new Progress([group]))
+  }
+
   get filter(): JobFilter {
     return {
       stateOf: (fromOffset, toOffset) => {
@@ -183,7 +202,11 @@ function hasFinished(group: GroupState, offset: number, keyId: number): boolean 
   if (batch !== undefined) return isFinished(batch.deliveryState)
   const [state] = group.keyStates
   if (state === undefined || offset >= state.frontier) return false
-  group.positions ??= new Map(state.keys.map((key) => [key.keyId, key.position]))
-  const position = group.positions.get(keyId) ?? NO_POSITION
+  const position = positionOf(group, keyId)
   return position === NO_POSITION || offset < position
+}
+
+function positionOf(group: GroupState, keyId: number): number {
+  group.positions ??= new Map(group.keyStates[0]?.keys.map((key) => [key.keyId, key.position]))
+  return group.positions.get(keyId) ?? NO_POSITION
 }

@@ -20,6 +20,8 @@ import {
   POLICY_VIOLATION,
 } from '../../../../base/wire/errors.ts'
 import {
+  CANCEL_JOB,
+  CANCEL_KEY,
   type JobOperation,
   type JobResult,
   tickIdOf,
@@ -27,13 +29,25 @@ import {
 import type { HeldSegment, RetentionHold } from '../../../../storage/log/retention.ts'
 import type { Failure } from '../../../api/spec.ts'
 import { ScheduledTask, type Timers } from '../../timers.ts'
+import type { LedPartition } from '../leader/led-partition.ts'
 import { loadState } from '../leader/load-state.ts'
 import type { ShareProbe } from '../leader/probe.ts'
-import { INITIALIZE, operation, type ShareStateClient, SUMMARIZE, WRITE } from '../operations.ts'
+import {
+  INITIALIZE,
+  operation,
+  type ShareStateClient,
+  type StateOperation,
+  SUMMARIZE,
+  WRITE,
+} from '../operations.ts'
 import type { ShareKey } from '../records.ts'
 import { Backlog } from './backlog.ts'
+import { TOO_MANY } from './endings.ts'
 import type { HeldCensus } from './held-bytes.ts'
-import { Jobs } from './jobs.ts'
+import type { IndexedJob } from './job-index.ts'
+import { Jobs, UNREPORTED_MAX } from './jobs.ts'
+import type { OutcomeWatches } from './outcome-watches.ts'
+import { PartitionEnds } from './partition-ends.ts'
 import { Progress } from './progress.ts'
 import { SCHEDULED, type Step, TICKED } from './records.ts'
 import { type QueueReplica, StepLog } from './step-log.ts'
@@ -56,8 +70,13 @@ export interface QueuePartitionDeps {
   readonly probe: ShareProbe
   readonly states: ShareStateClient
   readonly replica: QueueReplica
+  readonly watches: OutcomeWatches
   readonly upkeepMs: number
   settings(): QueueSettings
+  /** Whether the cluster's feature level allows the steps that end jobs. */
+  mayEndJobs(): boolean
+  /** Returns the share-partitions of the queue's groups that are in use, by group. */
+  shares(): Map<string, LedPartition>
   /** Returns the share groups that are fetching from the partition. */
   readers(): Iterable<string>
   /** Whether a group has workers for the queue, and is not paused. Undefined if that is unknown. */
@@ -88,6 +107,7 @@ export const NO_PROGRESS: Failure = {
 
 export class QueuePartition {
   readonly jobs = new Jobs()
+  readonly ends: PartitionEnds
   readonly replica: QueueReplica
   readonly #backlog: Backlog
   readonly #deps: QueuePartitionDeps
@@ -124,6 +144,12 @@ export class QueuePartition {
       replica,
       replay: (...step) => this.jobs.replay(...step),
       onDoubt: () => this.#phase !== 'closed' && onDoubt(),
+    })
+    this.ends = new PartitionEnds({
+      ...deps,
+      jobs: this.jobs,
+      log: this.#log,
+      storeMark: (mark) => this.#writeCheckpoint({ batches: [mark] }),
     })
     timers.set(this.#loading, 0)
   }
@@ -176,6 +202,7 @@ export class QueuePartition {
   close(): void {
     if (this.#phase !== 'closed') this.replica.writes.whyFull = undefined
     this.#phase = 'closed'
+    this.#deps.watches.onClosed(this.ends)
     for (const task of [this.#loading, this.#upkeep, this.#moving]) this.#deps.timers.cancel(task)
   }
 
@@ -186,13 +213,43 @@ export class QueuePartition {
   }
 
   async perform(operations: readonly JobOperation[]): Promise<JobResult[] | Failure> {
-    const needsProgress = operations.some((one) => this.jobs.needsProgress(one))
-    const progress = needsProgress ? await this.#readProgress(true) : undefined
-    if (needsProgress && progress === undefined) return NO_PROGRESS
-    const results = this.whyUnloaded ?? this.#decide(operations, progress)
+    const needsProgress = (one: JobOperation) => this.jobs.needsProgress(one)
+    const needsMark = (one: JobOperation) =>
+      (one.kind === CANCEL_KEY || one.kind === CANCEL_JOB) && !one.isPreview && needsProgress(one)
+    if (operations.some(needsMark)) {
+      if (this.#phase === 'unused') return this.#startUsing()
+      await this.ends.mark()
+    }
+    const isRead = operations.some(needsProgress)
+    const progress = isRead ? await this.#readProgress(true) : undefined
+    if (isRead && progress === undefined) return NO_PROGRESS
+    // A delayed job may have been queued meanwhile.
+    if (!(isRead && this.ends.isMarked) && operations.some(needsMark)) return NO_PROGRESS
+    const results =
+      this.whyUnloaded ??
+      (operations[0]?.kind === CANCEL_KEY
+        ? await this.#cancelKey(operations[0], progress!)
+        : this.#decide(operations, progress))
     if (!Array.isArray(results)) return results
     const errorCode = await this.#log.replicated
     return errorCode === NONE ? results : { errorCode, message: errorName(errorCode) }
+  }
+
+  /** A later leader looks for steps only if there is a checkpoint. */
+  #startUsing(): Failure {
+    this.#phase = 'loading'
+    void this.#load(true)
+    return LOADING
+  }
+
+  get #cancellationRoom(): number {
+    return this.#deps.settings().indexedJobsMax - this.jobs.endings.cancellations.size
+  }
+
+  async #cancelKey(operation: JobOperation, progress: Progress): Promise<JobResult[] | Failure> {
+    if (this.#cancellationRoom <= 0) return [TOO_MANY.result]
+    const result = await this.ends.cancelKey(operation, progress)
+    return typeof result === 'number' ? { errorCode: result, message: errorName(result) } : [result]
   }
 
   #decide(operations: readonly JobOperation[], progress: Progress | undefined) {
@@ -200,11 +257,14 @@ export class QueuePartition {
     const { earliestOffset } = this.replica
     const { whyFull } = this.replica.writes
     const { indexedJobsMax } = settings()
+    const cancellationRoom = this.#cancellationRoom
+    const stateOf = (job: IndexedJob) => this.ends.stateOf(job, progress)
+    const constant = { earliestOffset, progress, whyFull, cancellationRoom, stateOf }
     const results: JobResult[] = []
     const pending = new Map<string, { readonly step: Step; readonly at: number }>()
     const append = () => {
       const steps = [...pending.values()]
-      for (const [i, appended] of this.#log.append(steps.map(({ step }) => step)).entries()) {
+      for (const [i, appended] of this.ends.append(steps.map(({ step }) => step)).entries()) {
         results[steps[i]!.at] = { ...results[steps[i]!.at]!, ...appended }
       }
       pending.clear()
@@ -212,14 +272,9 @@ export class QueuePartition {
     for (const one of operations) {
       if (pending.has(one.id)) append()
       const room = indexedJobsMax - this.jobs.index.size - pending.size
-      const situation = { nowMs: clock.nowMs(), earliestOffset, progress, room, whyFull }
+      const situation = { ...constant, nowMs: clock.nowMs(), room }
       const { result, step } = this.jobs.decide(one, situation)
-      if (step !== undefined && this.#phase === 'unused') {
-        // A later leader looks for steps only if there is a checkpoint.
-        this.#phase = 'loading'
-        void this.#load(true)
-        return LOADING
-      }
+      if (step !== undefined && this.#phase === 'unused') return this.#startUsing()
       if (step !== undefined) pending.set(one.id, { step, at: results.length })
       results.push(result)
     }
@@ -232,11 +287,15 @@ export class QueuePartition {
     const { states, timers } = this.#deps
     const { highWatermark: startOffset } = this.replica
     const kind = isCreated ? INITIALIZE : SUMMARIZE
-    const { errorCode } = await states.perform(operation(kind, this.#key, { startOffset }))
+    const fields = { startOffset, wantsBatches: true }
+    const { errorCode, batches } = await states.perform(operation(kind, this.#key, fields))
+    const isUnmarked = errorCode === GROUP_ID_NOT_FOUND || (errorCode === NONE && !batches.length)
+    if (isUnmarked && this.isOpen) this.ends.onComplete()
     const isScanned = errorCode === NONE && this.isOpen && (await this.#scan())
     if (!this.isOpen) return
     if (!isScanned && errorCode !== GROUP_ID_NOT_FOUND) return timers.set(this.#loading, RETRY_MS)
     this.#phase = isScanned ? 'ready' : 'unused'
+    if (isScanned) this.ends.onComplete()
     this.#arm(timers)
     timers.set(this.#upkeep, 0)
   }
@@ -361,17 +420,18 @@ export class QueuePartition {
 
   /** Forgets finished jobs, and advances the checkpoint and the retention hold. */
   async #keepUp(): Promise<void> {
-    const { clock, states, timers, upkeepMs, settings } = this.#deps
+    const { timers, upkeepMs, settings } = this.#deps
     const { groups, isEnabled, keepsJobs } = settings()
     const progress = await this.#readProgress(!this.jobs.isEmpty)
     if (this.whyUnloaded !== undefined) return
     const { earliestOffset, highWatermark } = this.replica
     if (this.jobs.firstOffset < earliestOffset) this.#drop((offset) => offset < earliestOffset)
-    if (progress !== undefined) this.jobs.forgetFinished(progress, earliestOffset, clock.nowMs())
-    const firmOffset = Math.min(highWatermark, ...this.jobs.waitingOffsets(0, 1))
+    const isSettled = progress !== undefined && this.#settleFinished(progress)
+    const waitingOffset = Math.min(highWatermark, ...this.jobs.waitingOffsets(0, 1))
+    const firmOffset = Math.min(highWatermark, this.jobs.firmOffset)
     const startOffset = Math.min(highWatermark, this.jobs.firstOffset)
     if ((await this.#log.replicated) !== NONE || this.whyUnloaded !== undefined) return
-    if (progress !== undefined) {
+    if (isSettled) {
       const isHeld = progress.hasGroups || isEnabled
       const offset = isHeld ? progress.startOffset : firmOffset
       this.#hold = { offset: Math.min(offset, firmOffset), firmOffset, groups: groups.join() }
@@ -380,13 +440,28 @@ export class QueuePartition {
         isHeld && keepsJobs ? { startOffset: offset, slowestGroup, groupIds } : undefined
     }
     this.#applyLimit()
-    this.#planCarry(firmOffset, progress?.startOffset ?? 0)
-    timers.set(this.#upkeep, upkeepMs)
-    const { stateEpoch, offset } = this.#checkpoint
-    if (this.#phase !== 'ready' || startOffset <= offset) return
-    const fields = { stateEpoch, leaderEpoch: this.#leaderEpoch, startOffset }
-    const { errorCode } = await states.perform(operation(WRITE, this.#key, fields))
-    if (errorCode === NONE) this.#checkpoint.offset = startOffset
+    this.#planCarry(waitingOffset, progress?.startOffset ?? 0)
+    timers.set(this.#upkeep, progress === undefined || isSettled ? upkeepMs : WAIT_MS_MAX)
+    if (this.#phase !== 'ready' || startOffset <= this.#checkpoint.offset) return
+    if (await this.#writeCheckpoint({ startOffset })) this.#checkpoint.offset = startOffset
+  }
+
+  /** Returns false if some finished jobs still lack their outcomes. */
+  #settleFinished(progress: Progress): boolean {
+    const { clock, shares, mayEndJobs } = this.#deps
+    const moment = { progress, earliestOffset: this.replica.earliestOffset, nowMs: clock.nowMs() }
+    const unreported = this.jobs.forgetFinished(progress, moment.earliestOffset, moment.nowMs)
+    const used = shares()
+    this.jobs.endings.forget(moment, (group, ...key) => !!used.get(group)?.state?.isClearOf(...key))
+    if (!mayEndJobs()) return true
+    const isAppended = this.ends.append(unreported).every(({ errorCode }) => errorCode === NONE)
+    return isAppended && unreported.length < UNREPORTED_MAX
+  }
+
+  async #writeCheckpoint(changes: Partial<StateOperation>): Promise<boolean> {
+    const epochs = { stateEpoch: this.#checkpoint.stateEpoch, leaderEpoch: this.#leaderEpoch }
+    const write = operation(WRITE, this.#key, { ...epochs, ...changes })
+    return (await this.#deps.states.perform(write)).errorCode === NONE
   }
 
   /** Waiting records must make neither a scan much longer nor retention keep much else. */

@@ -1,7 +1,8 @@
 /**
- * The records with which a leader keeps delayed jobs, job IDs and schedules in a queue's own
- * partition (decision 28). Everything that is not a job is a control record, which consumers skip.
- * A job has a receipt header that says which delay or tick it fulfils, so one append does both.
+ * The records with which a leader keeps delayed jobs, job IDs, outcomes and schedules in a queue's
+ * own partition (decisions 28 and 79). Everything that is not a job is a control record, which
+ * consumers skip. A job has a receipt header that says which delay or tick it fulfils, so one
+ * append does both.
  */
 import { CorruptionError } from '../../../../base/errors.ts'
 import { NO_PRODUCER_ID, producerIdAt } from '../../../../base/wire/batch/batch-layout.ts'
@@ -16,9 +17,11 @@ import { compile } from '../../../../base/wire/compile.ts'
 import {
   ID_HEADER,
   type JobOperation,
+  KEEP_HEADER,
   RECEIPT_HEADER,
   tickIdOf,
   timing,
+  UNKNOWN,
 } from '../../../../base/wire/messages/1000-queue-jobs.ts'
 import { WireError } from '../../../../base/wire/reader.ts'
 import {
@@ -35,10 +38,14 @@ export const DELAYED = 0
 export const CANCELLED = 1
 export const SCHEDULED = 2
 export const UNSCHEDULED = 3
-/** The others are jobs. */
+/** These three are jobs. */
 export const QUEUED = 4
 export const TICKED = 5
 export const REPLAYED = 6
+/** Gives the job at `jobOffset` its `status`, unless it has ended before. */
+export const ENDED = 7
+/** Cancels the jobs of `keyId` below `jobOffset`. */
+export const KEY_CANCELLED = 8
 
 const stepValue = struct({
   kind: int8(),
@@ -50,6 +57,10 @@ const stepValue = struct({
   ...timing,
   key: nullableBytes(),
   value: nullableBytes(),
+  jobOffset: int64({ tag: 0, default: -1 }),
+  status: int8({ tag: 1, default: UNKNOWN }),
+  /** The key of the cancelled jobs that the groups must skip, or -1 if there are none. */
+  keyId: int64({ tag: 2, default: -1 }),
 })
 const values = compile(stepValue, { version: 0, isFlexible: true })
 
@@ -64,10 +75,15 @@ const RECEIPT = /^(\d{1,16}) ([456]) (-?\d{1,16}) (.+)$/s
 export function stepOf(kind: number, id: string, fields: Partial<Step> = {}): Step {
   const { token = 0, dueMs = 0, cron = '', timeZone = '', everyMs = 0 } = fields
   const { key = null, value = null, headers = [] } = fields
-  return { kind, id, token, dueMs, cron, timeZone, everyMs, key, value, headers }
+  const { jobOffset = -1, status = UNKNOWN, keyId = -1 } = fields
+  // biome-ignore format: one line for each group of fields
+  return {
+    kind, id, token, dueMs, cron, timeZone, everyMs, key, value, headers,
+    jobOffset, status, keyId,
+  }
 }
 
-export const isJob = ({ kind }: Step): boolean => kind >= QUEUED
+export const isJob = ({ kind }: Step): boolean => kind >= QUEUED && kind <= REPLAYED
 
 /** A receipt names the offset of its record, so that a client's copy of a job is not a step. */
 export function recordOf(step: Step, offset: number, timestampMs: number): NewRecord {
@@ -80,8 +96,9 @@ export function recordOf(step: Step, offset: number, timestampMs: number): NewRe
 }
 
 /**
- * Returns undefined for any other record. The step of a job has no value, and no header but a
- * tick's ID. It has the key, without which nobody can tell whether the job is finished.
+ * Returns undefined for any other record. The step of a job has no value, and no headers but
+ * KEEP_HEADER and a tick's ID. It has the key, without which nobody can tell whether the job is
+ * finished.
  */
 export function decodeStep(
   { offset, key, value, headers }: LogRecord,
@@ -91,18 +108,7 @@ export function decodeStep(
     if (value === null || key?.equals(CONTROL_KEY) !== true) return undefined
     try {
       // Spreading the fields would double the time that a new leader needs for its scan.
-      const {
-        kind,
-        id,
-        token,
-        dueMs,
-        cron,
-        timeZone,
-        everyMs,
-        key,
-        value: own,
-      } = values.decode(value)
-      return { kind, id, token, dueMs, cron, timeZone, everyMs, key, value: own, headers }
+      return Object.assign(values.decode(value), { headers })
     } catch (error) {
       if (!(error instanceof WireError)) throw error
       return undefined
@@ -113,9 +119,10 @@ export function decodeStep(
   const [, at, kind, text, id = ''] = RECEIPT.exec(String(last.value)) ?? []
   const number = Number(text)
   if (Number(at) !== offset || !Number.isSafeInteger(number)) return undefined
+  const kept = headers.filter(({ key }) => key === KEEP_HEADER)
   return Number(kind) === TICKED
-    ? stepOf(TICKED, id, { key, dueMs: number, headers: headers.slice(-2, -1) })
-    : stepOf(Number(kind), id, { key, token: number })
+    ? stepOf(TICKED, id, { key, dueMs: number, headers: [...kept, ...headers.slice(-2, -1)] })
+    : stepOf(Number(kind), id, { key, token: number, headers: kept })
 }
 
 /** Returns the ID of a tick's job, unless it is the `NAME@TIME` that no other job has. */

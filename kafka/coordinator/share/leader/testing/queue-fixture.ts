@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { NONE } from '../../../../../base/wire/errors.ts'
 import { keyIdOf } from '../../../../../base/wire/queue/key-id.ts'
+import { Cancellations } from '../../cancellations.ts'
 import * as operations from '../../operations.ts'
 import { shareStateRecords } from '../../records.ts'
 import { ShareStates } from '../../share-states.ts'
@@ -55,6 +56,7 @@ export class Queue implements BatchSource {
   readonly keys: string[]
   /** The offsets that compaction has removed. */
   readonly removed = new Set<number>()
+  readonly cancellations = new Cancellations()
   readonly probe = new ShareProbe()
   scanBudget = budgetOfMib(363)
   partition: SharePartition
@@ -109,6 +111,7 @@ export class Queue implements BatchSource {
       scanBudget: this.scanBudget,
       settings: () => this.settings,
       nextWriteId,
+      isCancelled: (offset: number, keyId: number) => this.cancellations.covers(offset, keyId),
     }
     this.partition = new SharePartition(deps, state)
     return this.partition

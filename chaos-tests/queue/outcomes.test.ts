@@ -1,0 +1,62 @@
+/** The outcomes and the cancellation of jobs, as a program sees them. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { json, queue, Reject, string } from '../../libraries/queue/queue.ts'
+import { startCluster } from '../../testing/cluster.ts'
+import { QUICK_SETTINGS } from './queue-fixture.ts'
+
+describe('odradek/queue with outcomes', () => {
+  it('gives each job one outcome, and cancels waiting and running jobs', async () => {
+    await using nodes = await startCluster({ nodes: 1, settings: QUICK_SETTINGS })
+    const options = { brokers: nodes.bootstrap, partitions: 2, result: json<number>(), log() {} }
+    await using web = queue('sums', json<string>(), options)
+    await using other = queue('sums', json<string>(), options)
+    await using foreign = queue('sums', string, options)
+    const outcomeOf = async (job: string) => other.outcome((await web.add(job)).id)
+
+    const waiting = await web.add('never', { key: 'a' })
+    const delayed = await web.add('never', { delay: '1h' })
+    await Promise.all([1, 2, 3].map((at) => web.add('never', { key: 'b', id: `b${at}` })))
+    const early = other.outcome(waiting.id)
+    assert.deepEqual(
+      [await web.cancel(waiting.id), await web.cancel(delayed.id)],
+      ['removed', 'removed'],
+    )
+    assert.deepEqual(await web.cancel({ key: 'b' }), { removed: 3, aborted: 0 })
+    assert.deepEqual(await web.counts(), { waiting: 0, delayed: 0, running: 0, failed: 0 })
+    for (const outcome of [early, other.outcome(delayed.id), other.outcome('b2')]) {
+      assert.deepEqual(await outcome, { status: 'cancelled' })
+    }
+
+    const started: string[] = []
+    const running = Promise.withResolvers<AbortSignal>()
+    await other.work({ concurrency: 1 }, async (job, { signal }) => {
+      started.push(job)
+      if (job === 'bad') throw new Reject('no good')
+      if (job === 'odd') return (() => {}) as never
+      if (job === 'long') running.resolve(signal)
+      if (job === 'long') await once(signal, 'abort')
+      return job.length
+    })
+    assert.deepEqual(await outcomeOf('four'), { status: 'completed', result: 4 })
+    assert.deepEqual(await outcomeOf('bad'), { status: 'failed', error: 'no good' })
+    assert.match(JSON.stringify(await outcomeOf('odd')), /failed.*cannot encode the result/)
+    const undecodable = await web.outcome((await foreign.add('{')).id)
+    assert.match(JSON.stringify(undecodable), /failed.*cannot decode the job/)
+
+    await web.add('long', { id: 'mine', key: 'b' })
+    const aborted = once(await running.promise, 'abort')
+    const signal = AbortSignal.timeout(20)
+    await assert.rejects(web.outcome('mine', { signal }), { name: 'TimeoutError' })
+    assert.deepEqual([await web.cancel('mine'), await web.cancel('mine')], ['aborted', false])
+    await aborted
+    assert.deepEqual(await web.outcome('mine'), { status: 'cancelled' })
+
+    assert.equal((await web.add('again', { id: 'mine', key: 'd' })).isDuplicate, false)
+    assert.deepEqual(await other.outcome('mine'), { status: 'completed', result: 5 })
+    await assert.rejects(web.outcome('unknown'), { code: 'missing' })
+    await web.drained()
+    assert.deepEqual(started, ['four', 'bad', 'odd', 'long', 'again'])
+    assert.equal((await web.counts()).failed, 3)
+  })
+})

@@ -1,0 +1,30 @@
+/**
+ * The cancelled jobs of a queue's partition that some group has yet to pass (decision 79). The
+ * partition's steps fill it, and its share-partitions skip what it covers.
+ */
+export class Cancellations {
+  /** False while the log may have cancellations that are missing here. */
+  isComplete = false
+  /** Set until the latest cancellation is replicated. It resolves with false if that has failed. */
+  unreplicated: Promise<boolean> | undefined
+  /** The key ID of each single job, by its offset. */
+  readonly jobs = new Map<number, number>()
+  /** The offset below which the jobs of a key are cancelled, by its key ID. */
+  readonly keys = new Map<number, number>()
+
+  get size(): number {
+    return this.jobs.size + this.keys.size
+  }
+
+  /** The steps that have filled this are at or after this offset. Infinity if it is empty. */
+  get firstOffset(): number {
+    let first = Number.POSITIVE_INFINITY
+    for (const offset of this.jobs.keys()) first = Math.min(first, offset)
+    for (const offset of this.keys.values()) first = Math.min(first, offset)
+    return first
+  }
+
+  covers(offset: number, keyId: number): boolean {
+    return this.size > 0 && (offset < (this.keys.get(keyId) ?? 0) || this.jobs.has(offset))
+  }
+}

@@ -1,0 +1,26 @@
+/** Sends QueueJobs to the leader of a partition, on a connection that only its lane uses. */
+import { queueJobs } from '../../base/wire/messages/1000-queue-jobs.ts'
+import type { Infer, Written } from '../../base/wire/schema.ts'
+import type { Cluster } from '../client/cluster.ts'
+
+export type JobsRequest = Written<typeof queueJobs.request>
+export type JobsResponse = Infer<typeof queueJobs.response>
+
+/** Delay before asking other nodes whether an unresponsive leader is still the leader. */
+const FIRST_CHECK_MS = 1000
+
+/** `request` is called once the connection is open. `waitMs` is how long the leader may wait. */
+export async function askLeader(
+  cluster: Cluster,
+  place: { readonly topic: string; readonly partition: number },
+  lane: string,
+  request: () => Omit<JobsRequest, 'topic' | 'partition'>,
+  waitMs = 0,
+): Promise<JobsResponse> {
+  const { leaderId } = await cluster.leader(place.topic, place.partition)
+  const connection = await cluster.leaderNode(leaderId, [place], lane)
+  const body = { ...request(), topic: place.topic, partition: place.partition }
+  const asked = connection.request(queueJobs, body, waitMs + cluster.options.timeoutMs)
+  const isElsewhere = () => cluster.isLedElsewhere(leaderId, [place])
+  return cluster.waitFor(connection, asked, { firstLookMs: FIRST_CHECK_MS, looks: 1, isElsewhere })
+}
