@@ -1,5 +1,6 @@
 /** Tests `odradek/client` on an in-process cluster. `brokers.suite.ts` uses real ones. */
 import assert from 'node:assert/strict'
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { connect, json, string, topic } from '../../libraries/client/client.ts'
@@ -97,6 +98,20 @@ describe('odradek/client', () => {
     await eventually('the batch is copied', async () => (await f.readAll(output)).length === 3)
     const values = (await f.readAll(output)).map(({ value }) => value)
     assert.deepEqual(values, [row, row, row])
+  })
+
+  it('runs each handler in the asynchronous context in which its consumer started', async () => {
+    await using f = await fixture(brokers())
+    await f.fill(0, 20)
+    const storage = new AsyncLocalStorage<string>()
+    const seen: unknown[] = []
+    const handler = async () => {
+      seen.push(storage.getStore())
+      storage.enterWith('an earlier record')
+    }
+    await storage.run('start', () => f.client.consume(f.numbers, { group: f.group }, handler))
+    await eventually('all are handled', () => seen.length === 20)
+    assert.deepEqual(new Set(seen), new Set(['start']))
   })
 
   it('rejects options for an admin method that takes none', async () => {

@@ -1,12 +1,12 @@
 /** The primitives that the binary encodings of Avro and Protobuf share. */
+import { type Utf8Buffer, utf8At } from '../../base/utf8.ts'
 import { integerOf, numberOf } from './json-text.ts'
 import { mismatch, type Style } from './schema.ts'
 import { Typed } from './typed.ts'
 
 export const VARINT_BYTES_MAX = 10
 const WORD = 2 ** 32
-/** Up to these lengths of text, a loop is faster than a call into Node.js. */
-const LOOP_READ_MAX = 32
+/** Up to this length of text, a loop is faster than a call into Node.js. */
 const LOOP_WRITE_MAX = 14
 /** Longer text is measured first, instead of reserving three bytes for each code unit. */
 const UNMEASURED_MAX = 16 * 1024
@@ -104,52 +104,6 @@ const lowWordOf = (value: number | bigint): number =>
 const highWordOf = (value: number | bigint): number =>
   typeof value === 'number' ? Math.floor(value / WORD) | 0 : Number(BigInt.asIntN(32, value >> 32n))
 
-/** An array of each length, for the arguments of `String.fromCharCode`. */
-const CODES = Array.from({ length: LOOP_READ_MAX + 1 }, (_, length) =>
-  Array.from({ length }, () => 0),
-)
-
-/** Decodes UTF-8. Returns undefined if that is invalid, or has a character above U+FFFF. */
-function shortText(bytes: Buffer, start: number, count: number): string | undefined {
-  const codes = CODES[count]!
-  let bits = 0
-  for (let at = 0; at < count; at++) {
-    const byte = bytes[start + at]!
-    codes[at] = byte
-    bits |= byte
-  }
-  const decoded = bits < 0x80 ? codes : combined(codes)
-  return decoded && String.fromCharCode.apply(null, decoded)
-}
-
-/** Turns bytes into the code points of up to three bytes that they encode. */
-function combined(codes: number[]): number[] | undefined {
-  let length = 0
-  for (let at = 0; at < codes.length;) {
-    let code = codes[at++]!
-    if (code >= 0x80) {
-      const isLong = code >= 0xe0
-      const end = at + (isLong ? 2 : 1)
-      if (code < 0xc2 || code >= 0xf0 || end > codes.length) return undefined
-      for (code &= 0x1f; at < end; at++) {
-        if (codes[at]! >> 6 !== 2) return undefined
-        code = (code << 6) | (codes[at]! & 0x3f)
-      }
-      if (isLong && (code < 0x800 || (code >= 0xd800 && code < 0xe000))) return undefined
-    }
-    codes[length++] = code
-  }
-  const exact = CODES[length]!
-  for (let at = 0; at < length; at++) exact[at] = codes[at]!
-  return exact
-}
-
-/** `toString` and `write` call these methods, after checks that take a quarter of their time. */
-interface Utf8Buffer extends Buffer {
-  utf8Slice(start: number, end: number): string
-  utf8Write(text: string, start: number, maxBytes: number): number
-}
-
 const endsEarly = () => new Error('the data ends too early')
 
 /** A bounds-checked cursor. */
@@ -185,13 +139,7 @@ export class ByteReader {
   }
 
   text(count: number): string {
-    const { bytes } = this
-    const start = this.skip(count)
-    if (count <= LOOP_READ_MAX) {
-      const text = shortText(bytes, start, count)
-      if (text !== undefined) return text
-    }
-    return (bytes as Utf8Buffer).utf8Slice(start, this.offset)
+    return utf8At(this.bytes, this.skip(count), this.offset)
   }
 
   byte(): number {

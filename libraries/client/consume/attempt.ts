@@ -1,6 +1,6 @@
 /** One call of a handler, which receives this object as its context. */
 
-import { AsyncLocalStorage } from 'node:async_hooks'
+import { AsyncLocalStorage, type AsyncResource } from 'node:async_hooks'
 import type { Clock } from '../../../base/clock.ts'
 import type { HandlerContext } from '../types.ts'
 
@@ -47,8 +47,14 @@ export class Attempt implements HandlerContext {
     return this.#controller.signal
   }
 
-  run(handle: () => unknown): unknown {
-    return storage.run(this, handle)
+  /** Leaving `scope` restores the caller's context, which `storage.run` would copy once more. */
+  run(scope: AsyncResource, handle: () => unknown): unknown {
+    return scope.runInAsyncScope(this.#enter, this, handle)
+  }
+
+  #enter(handle: () => unknown): unknown {
+    storage.enterWith(this)
+    return handle()
   }
 
   /** Returns a new promise, so that a failure that nobody handles is still reported. */

@@ -5,6 +5,7 @@
  * Invariant: records with the same key, and batches of the same partition, start in offset order,
  * each after the one before it has finished. Only a failure of the record itself is dead-lettered.
  */
+import { AsyncResource } from 'node:async_hooks'
 import type { Clock, Timer } from '../../../base/clock.ts'
 import { messageOf } from '../../../base/errors.ts'
 import { ProcessingError } from '../errors.ts'
@@ -106,6 +107,8 @@ export class Dispatcher {
   readonly #subscription: Subscription
   readonly #options: DispatcherOptions
   readonly #clock: Clock
+  /** Handlers run in the asynchronous context in which the consumer was started. */
+  readonly #scope = new AsyncResource('odradek.handler')
   readonly #queues = new WeakMap<Claim, Queue>()
   /**
    * The jobs that await their handler, a backoff or a dead letter. A Set would allocate a table
@@ -321,8 +324,9 @@ export class Dispatcher {
     job.sinceMs = nowMs
     let result: unknown
     try {
-      const run = () => context.run(() => handle(items, claim, context))
-      result = isObserved(observer) ? observed(observer, items[0]!, items, run) : run()
+      const call = () => handle(items, claim, context)
+      const run = isObserved(observer) ? () => observed(observer, items[0]!, items, call) : call
+      result = context.run(this.#scope, run)
     } catch (error) {
       context.hasEnded = true
       this.#onFailure(job, error)

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { AsyncResource } from 'node:async_hooks'
 import { setImmediate } from 'node:timers/promises'
 import { realClock } from '../../../base/real/clock.ts'
 import { Attempt } from '../consume/attempt.ts'
@@ -15,7 +16,7 @@ describe('libraries/client/produce/sender', () => {
     process.removeAllListeners('unhandledRejection')
     process.on('unhandledRejection', (error) => unhandled.push(error))
     try {
-      new Attempt(1).run(() => {
+      new Attempt(1).run(new AsyncResource('test'), () => {
         void send(words, { value: 'one' })
         void send(words, [{ value: 'many' }])
       })

@@ -2,6 +2,7 @@
 
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import { UserError } from '../../../base/errors.ts'
+import { utf8At } from '../../../base/utf8.ts'
 import {
   JOB,
   type JsonForm,
@@ -112,8 +113,7 @@ export function decodeAt<T>(codec: Codec<T>, bytes: Buffer, start: number, end: 
   const decode: unknown = codec.decode
   const form = readFormOf(decode)
   if (form !== undefined || decode === decodeString) {
-    // Without a name, Node.js does not have to look the encoding up.
-    const text = bytes.toString(undefined, start, end)
+    const text = utf8At(bytes, start, end)
     // U+FFFD may mean invalid UTF-8, so leave that case to the codec.
     if (!text.includes('\ufffd')) return (form ? parseExactJson(text, form) : text) as T
   }
