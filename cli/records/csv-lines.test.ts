@@ -102,6 +102,17 @@ describe('cli/records/csv-lines', () => {
     })
   }
 
+  it('reads mixed line ends, layout and a long delimiter, wherever the chunks end', async () => {
+    const rows = ['{"a":"1","b":" x"}', '{"a":"2","b":"y"}', '{"a":"3","b":""}']
+    for (let size = 1; size < 12; size++) {
+      const file = 'a:: b\n"1"::  " x" \r\n2 :: y\r"3"::'
+      assert.deepEqual(await read(file, { delimiter: '::' }, size), { rows, problem: '' })
+      assert.match((await read('a,b\n"1"2,3\n', {}, size)).problem, /^line 2: .*stray quote/)
+    }
+    const endless = await read(`a,b\n1,"${'x\n'.repeat(9e6)}`, {}, 1e6)
+    assert.match(endless.problem, /^line 2: .*more than 16777216/)
+  })
+
   it('does not guess the delimiter or the header', async () => {
     assert.match((await read('a;b,c\n1;2,5')).problem, /^line 1: .*--delimiter/)
     assert.deepEqual((await read('a;b,c\n1;2,5', { delimiter: ';' })).rows, [

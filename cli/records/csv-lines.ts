@@ -1,8 +1,8 @@
 /** Converts the rows of a CSV file to JSON objects, whose properties are named by its header. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type CsvError, parse } from 'csv-parse'
 import { UserError } from '../../base/errors.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
+import { RowSplitter, type Rows } from './csv-rows.ts'
 import { decoded, type LineOptions, type Lines } from './input-lines.ts'
 import { jsonOfText } from './record-fields.ts'
 
@@ -19,7 +19,7 @@ export interface CsvOptions extends LineOptions {
   readonly type?: ValueType | undefined
 }
 
-const ROW_BYTES_MAX = 16 * 1024 * 1024
+const HELD_BYTES_MAX = 16 * 1024 * 1024
 const HEADER_BYTES_MAX = 1024 * 1024
 const DELIMITERS = [',', ';', '\t', '|']
 /** Excel reads the delimiter from a first line of this form. */
@@ -52,13 +52,6 @@ const DATE_WORDS = new RegExp(
 const TRIAL_LINES = 100
 const IDLE_MS = 1000
 const BLANK = Buffer.alloc(0)
-/** Takes the place of invalid text, because the parser ends a row only when more bytes follow. */
-const LOOKAHEAD = Buffer.from('????')
-const PROBLEMS: Readonly<Record<string, string>> = {
-  CSV_QUOTE_NOT_CLOSED: 'a quote is not closed',
-  CSV_MAX_RECORD_SIZE: `a quote is not closed, or the row has more than ${ROW_BYTES_MAX} bytes`,
-}
-const STRAY_QUOTE = 'a cell has a stray quote; put the cell in quotes, and double those inside it'
 
 /**
  * Works like `linesOf`. A line on which no row of data begins is blank, so that lines keep their
@@ -148,7 +141,7 @@ class RowConverter {
 
   /** Whether the rows are held back, because the header may still prove to be a title. */
   get isOnTrial(): boolean {
-    return !this.#hasSent && this.#lines.length < TRIAL_LINES && this.#heldBytes < ROW_BYTES_MAX
+    return !this.#hasSent && this.#lines.length < TRIAL_LINES && this.#heldBytes < HELD_BYTES_MAX
   }
 
   take(): Lines {
@@ -176,40 +169,14 @@ async function* rowsOf(
   chunks: AsyncIterator<Buffer>,
   header: string,
   given: string | undefined,
-) {
+): AsyncGenerator<Rows, undefined> {
   const delimiter = given?.replace('\\t', '\t') ?? delimiterIn(header)
-  const rows: string[][] = []
-  const parser = parse({
-    delimiter,
-    record_delimiter: ['\r\n', '\n', '\r'],
-    // The header shows whether spaces after a delimiter are layout.
-    trim: delimiter !== '\t' && withoutQuoted(header).includes(`${delimiter} `),
-    relax_column_count: true,
-    max_record_size: ROW_BYTES_MAX,
-  })
-  // The option `on_record` takes longer to describe each row than the parser takes to read it.
-  parser.push = (cells: string[] | null) => cells === null || rows.push(cells) > 0
-  // The callbacks below receive the errors too.
-  parser.on('error', () => {})
-  let problem: string | undefined
-  const next = () =>
-    chunks.next().then(
-      ({ value }) => value,
-      (error: unknown) => {
-        if (!(error instanceof UserError)) throw error
-        problem = error.message
-        return LOOKAHEAD
-      },
-    )
-  for (let chunk: Buffer | undefined = head; ; chunk = await next()) {
-    const error = await new Promise<unknown>((done) => {
-      if (chunk === undefined) parser.end(done as () => void)
-      else parser.write(chunk, done)
-    })
-    if (error) problem ??= PROBLEMS[(error as CsvError).code] ?? STRAY_QUOTE
-    yield { rows: rows.splice(0), problem }
-    if (chunk === undefined) return
-  }
+  // The header shows whether spaces after a delimiter are layout.
+  const trims = delimiter !== '\t' && withoutQuoted(header).includes(`${delimiter} `)
+  const splitter = new RowSplitter(delimiter, trims)
+  for (let chunk: Buffer | undefined = head; chunk; chunk = (await chunks.next()).value)
+    yield splitter.add(chunk.toString())
+  yield splitter.end()
 }
 
 /** Reads at least the first line that is not blank. */

@@ -203,7 +203,6 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   commander: ['cli/', 'tools/docs/commands-page.ts'],
   '@exodus/bytes': ['base/text.ts'],
   'dot-properties': ['base/properties.ts'],
-  'csv-parse': ['cli/records/csv-lines.ts'],
   yaml: ['kafka/cluster-file/parse.ts', 'cli/output.ts', 'cli/output.test.ts'],
   nanotar: ['cli/commands/support/debug.ts'],
   'fast-check': ['.test.ts', 'tools/test/', 'testing/', 'chaos-tests/streams/compared/'],
