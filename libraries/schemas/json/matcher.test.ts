@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import vm from 'node:vm'
 import * as fc from 'fast-check'
 import { JsonSchema } from './load.ts'
 import { matcherOf } from './matcher.ts'
@@ -44,6 +45,23 @@ describe('libraries/schemas/json/matcher', () => {
     assert.throws(() => load({ not: { pattern } }).check(NAME), INVALID)
   })
 
+  it('starts no timer for an ordinary value of a pattern with lookarounds', () => {
+    const { runInContext } = vm.Script.prototype
+    vm.Script.prototype.runInContext = () => assert.fail('a timer was started')
+    try {
+      for (const [pattern, text] of Object.entries({
+        '^((?!-)[a-z0-9-]{1,63}(?<!-)\\.)+[a-z]{2,}$': 'mail.eu-west-1.example.com',
+        '^P(?=\\d|T)(\\d+Y)?(\\d+M)?(\\d+D)?(T(?=\\d)(\\d+H)?(\\d+M)?(\\d+S)?)?$': 'P1Y2DT3H40M',
+        '^[a-z](?:[a-z]|-(?=[a-z])){0,38}$': 'the-name-of-a-user-with-hyphens',
+      })) {
+        assert.equal(matcherOf(pattern)(text), true)
+        assert.equal(matcherOf(pattern)(`${text}-`), false)
+      }
+    } finally {
+      vm.Script.prototype.runInContext = runInContext
+    }
+  })
+
   it('agrees with JavaScript, whichever engine it chooses', async () => {
     const atoms = ['a', 'é', '😀', '.', '\\s', '\\S', '\\w', '\\d', '[^a]', '[(|]', '\\p{L}', '\\(']
     atoms.push('\\x61', '\\u00e9', '\\ud83d\\ude00', '\\u{1F600}', '\\cJ')
@@ -55,6 +73,9 @@ describe('libraries/schemas/json/matcher', () => {
         fc.constantFrom('^', '$', '\\b'),
         fc.tuple(tie('pattern'), tie('pattern')).map((parts) => parts.join('')),
         fc.tuple(tie('pattern'), tie('pattern'), quantifiers).map(([a, b, n]) => `(${a}|${b})${n}`),
+        fc
+          .tuple(fc.constantFrom('=', '!', '<=', '<!'), tie('pattern'))
+          .map(([sign, body]) => `(?${sign}${body})`),
       ),
     }))
     const texts = fc.string({ unit: fc.constantFrom(...'aé😀1( \n\r\u00a0'), maxLength: 6 })
@@ -62,7 +83,7 @@ describe('libraries/schemas/json/matcher', () => {
     const costly = '#(?:#*#*){30}'
     const agrees = fc.property(pattern, texts, (source, text) => {
       const expected = new RegExp(source, 'u').test(text)
-      for (const one of [source, `${source}|${costly}`])
+      for (const one of [source, `${source}|${costly}`, `${source}|(?=#)${costly}`])
         assert.equal(matcherOf(one)(text), expected)
       for (const sign of '=!') {
         const ahead = `^(?${sign}${source})(?:.|${costly})`

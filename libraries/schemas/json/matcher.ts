@@ -6,6 +6,7 @@
 import type * as Vm from 'node:vm'
 import { RE2JS, RE2JSSyntaxException } from 're2js'
 import { InvalidValueError } from '../schema.ts'
+import { countedSearch, countsOf, QUANTIFIER } from './counted-search.ts'
 
 /** Throws InvalidValueError if it exceeds the time limit. */
 export type Matcher = (text: string) => boolean
@@ -21,8 +22,6 @@ const TOKEN = new RegExp(
   [REPETITION, OPENING, LONG_ESCAPE, ATOM].map(({ source }) => source).join('|'),
   'gsu',
 )
-const QUANTIFIERS: Readonly<Record<string, string>> = { '*': '{0,}', '+': '{1,}', '?': '{0,1}' }
-const QUANTIFIER = /^[*+?{]/
 const BACKREFERENCE = /^\\[1-9k]/
 const LITERAL = /^(?:[^.^$]|\\\W)$/
 /** RE2 reads a group with flags differently, and they change what a character matches. */
@@ -42,7 +41,7 @@ export function matcherOf(source: string): Matcher {
       else unsafeLength = length
     }
     if (length <= safeLength) return native.test(text)
-    bounded ??= inParts(tokens) ?? linear(native, tokens) ?? timed(native)
+    bounded ??= inParts(tokens) ?? linear(native, tokens) ?? limited(native, tokens)
     return bounded(text)
   }
 }
@@ -122,11 +121,11 @@ function eitherOf(branches: readonly (readonly Cost[])[]): Cost {
 }
 
 function repeated({ ways, steps, isDelimited }: Cost, quantifier: string, length: number): Cost {
-  const [min, max = min] = (QUANTIFIERS[quantifier[0]!] ?? quantifier).match(/\d+|(?<=,)(?=\})/g)!
+  const [min, max] = countsOf(quantifier)
   // Beyond its minimum, each repetition must consume a character.
-  const count = Math.min(max === '' ? Infinity : Number(max), Number(min) + length)
+  const count = Math.min(max, min + length)
   if (isDelimited && count > 1) return { ways: length + 1, steps: length + steps }
-  return { ways: (count - Number(min) + 1) * ways ** count, steps: 1 + count * steps }
+  return { ways: (count - min + 1) * ways ** count, steps: 1 + count * steps }
 }
 
 function linear(native: RegExp, tokens: readonly string[]): Matcher | undefined {
@@ -138,6 +137,13 @@ function linear(native: RegExp, tokens: readonly string[]): Matcher | undefined 
     if (error instanceof RE2JSSyntaxException) return undefined
     throw error
   }
+}
+
+function limited(native: RegExp, tokens: readonly string[]): Matcher {
+  const slow = timed(native)
+  if (tokens.some((token) => hasFlags(token) || BACKREFERENCE.test(token))) return slow
+  const search = countedSearch(tokens)
+  return (text) => search(text) ?? slow(text)
 }
 
 function timed(pattern: RegExp): Matcher {
