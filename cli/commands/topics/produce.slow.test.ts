@@ -141,6 +141,16 @@ describe('cli/commands/topics/produce and consume', () => {
     assert.match((await run('produce people -k joe --tombstone')).err, /no record .*sent 0/s)
   })
 
+  it('advises no partitioner for a copy if the keys do not prove one', async () => {
+    // Every partitioner fits a single partition, and both hashes put this key into the same of two.
+    for (const count of [1, 2]) {
+      await run(`topic create few${count} -p ${count} --config cleanup.policy=compact`)
+      await run(`produce few${count} -k bob row --partitioner librdkafka`)
+      const { err } = await run(`topic alter few${count} --partitions 5`)
+      assert.match(err, /--repartition`.*add the --partitioner/)
+    }
+  })
+
   it('keeps the keys of librdkafka in their partitions, also in the advised copy', async () => {
     const keys = Array.from({ length: 30 }, (_, at) => `key${at}`)
     const lines = keys.map((key) => `${key}:row\n`).join('')
@@ -148,7 +158,7 @@ describe('cli/commands/topics/produce and consume', () => {
     await run('produce rows-v1 -K : --partitioner librdkafka', lines)
     assert.equal((await run('produce rows-v1 -K :', `${lines}new:row\n`)).code, 0)
     const { err } = await run('topic alter rows-v1 --partitions 5')
-    const [create, , copy] = err.match(/(?<=npx odradek ).*?(?= &&| \||$)/gm)!
+    const [create, , copy] = err.match(/(?<=npx odradek ).*?(?= &&| \||`)/g)!
     await run(create!)
     const records = await read('rows-v1 -o json')
     assert.match((await run('produce rows-v1-v2 --repartition', records)).err, /--partitioner/)

@@ -33,6 +33,9 @@ const PROGRESS_MS = 3000
 /** Each read of a file is a round trip to another thread, and Node's default is 64 KB. */
 const READ_BYTES = 256 * 1024
 const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
+const DECLARE =
+  `pass the --partitioner of its producers (${PARTITIONER_NAMES.join(', ')}), ` +
+  'or --partition if they use another rule'
 /** The options that say how to read lines. */
 const OF_LINES = [
   'keySeparator',
@@ -133,7 +136,7 @@ async function produce(this: Command, topic: string, named: string | undefined) 
         partitioner: options.partitioner,
         deletedKey,
         isCopy: options.repartition,
-        advice: `pass the --partitioner of its producers: ${PARTITIONER_NAMES.join(', ')}`,
+        advice: DECLARE,
       })
       if (placement.warning !== undefined) printStatus(`warning: ${placement.warning}`)
       partitioner = PARTITIONERS[placement.partitioner]

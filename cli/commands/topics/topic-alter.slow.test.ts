@@ -79,7 +79,7 @@ describe('cli/commands/topics/topic alter', function () {
       { key: keys[0], value: null },
     ])
     const { err } = await shell('odradek topic alter rows -p 5')
-    await ok(/npx odradek topic create.*/.exec(err)?.[0] ?? assert.fail(err))
+    await ok(/npx odradek topic create[^`]*/.exec(err)?.[0] ?? assert.fail(err))
     assert.deepEqual(await shapeOf('rows-v2'), [5, configs])
     await write(
       'rows-v2',

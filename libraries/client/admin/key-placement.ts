@@ -34,6 +34,8 @@ export interface PlacementOptions {
 
 export interface KeyPlacement {
   readonly partitioner: PartitionerName
+  /** Whether the keys rule out every other partitioner. */
+  readonly isProven?: boolean
   /** The partitions of a compacted topic that have `deletedKey`, whatever has placed it. */
   readonly partitions?: readonly number[]
   readonly warning?: string
@@ -91,14 +93,21 @@ export async function keyPlacementOf(
   const keys = (await Promise.all(sampled.map((one) => newestKeys(requests, topic, one)))).flat()
   // A tombstone is the remedy for a misplaced key, so deleted keys do not veto the others.
   const live = keys.filter(({ isDeleted }) => !isDeleted)
-  const found =
-    partitionerOf(keys, count, !isCompacted) ??
-    (live.length > 0 ? partitionerOf(live, count, !isCompacted) : undefined)
-  if (found !== undefined) return { partitioner: found }
+  for (const sample of live.length > 0 ? [keys, live] : [keys]) {
+    const found = partitionerOf(sample, count, !isCompacted)
+    if (found === undefined) continue
+    return { partitioner: found, isProven: exactFits(sample, count).length === 1 }
+  }
   const error = undecided('no single partitioner has placed its keys')
   if (isCompacted) throw error
   return { ...DEFAULT, warning: error.message }
 }
+
+const fits = (name: PartitionerName, { key, partition }: PlacedKey, count: number) =>
+  (PARTITIONERS[name](key, count) ?? partition) === partition
+
+const exactFits = (keys: readonly PlacedKey[], count: number) =>
+  PARTITIONER_NAMES.filter((name) => keys.every((one) => fits(name, one, count)))
 
 /**
  * Returns the first partitioner that explains all keys. Another one can fit a few keys by chance,
@@ -106,9 +115,7 @@ export async function keyPlacementOf(
  * earlier partition count.
  */
 export function partitionerOf(keys: readonly PlacedKey[], count: number, mayHaveGrown: boolean) {
-  const fits = (name: PartitionerName, { key, partition }: PlacedKey, count: number) =>
-    (PARTITIONERS[name](key, count) ?? partition) === partition
-  const exact = PARTITIONER_NAMES.find((name) => keys.every((one) => fits(name, one, count)))
+  const [exact] = exactFits(keys, count)
   if (exact !== undefined || !mayHaveGrown) return exact
   return PARTITIONER_NAMES.find((name) => {
     const others = keys.filter((one) => !fits(name, one, count))

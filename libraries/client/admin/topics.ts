@@ -18,6 +18,7 @@ import { deleteRecords } from '../../../base/wire/messages/21-delete-records.ts'
 import { createPartitions } from '../../../base/wire/messages/37-create-partitions.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import { check, hasCode } from '../errors.ts'
+import { PARTITIONER_NAMES } from '../partitioner.ts'
 import { readConfigs } from './configs.ts'
 import { keyPlacementOf } from './key-placement.ts'
 import { lookUpRanges } from './offset-lookup.ts'
@@ -220,17 +221,21 @@ async function checkCanGrow(
   const { length } = (await describeTopic(requests, topic)).partitions[0]!.replicas
   const shape = ['--partitions', count, '--replicas', length, '--config', ...settings]
   const copy = `${topic}-v2`
-  // Without this option, `produce` asks which partitioner the producers use.
+  // The producers will follow the copy, so a guess would leave their rows in two partitions.
   const placing = await keyPlacementOf(requests, topic, { advice: '' }).then(
-    ({ partitioner, warning }) => (warning === undefined ? ['--partitioner', partitioner] : []),
+    ({ partitioner, isProven }) => (isProven ? ['--partitioner', partitioner] : []),
     (error: unknown) => (error instanceof UserError ? [] : Promise.reject(error)),
   )
+  const unknown =
+    '. Its keys do not show how they are placed, so first add the --partitioner of its ' +
+    `producers to the last command: ${PARTITIONER_NAMES.join(', ')}`
   throw conflict(
     `In the compacted topic ${topic}, a key that moves to another partition would keep its old ` +
-      'row, even after a tombstone. Stop its producers, and copy the rows to a new topic with: ' +
-      `${commandOf('npx odradek topic create', [copy], shape)} && ` +
+      'row, even after a tombstone. Stop its producers, and copy the rows to a new topic with ' +
+      `\`${commandOf('npx odradek topic create', [copy], shape)} && ` +
       `${commandOf('npx odradek consume', [topic], COPY_FLAGS)} | ` +
-      commandOf('npx odradek produce', [copy], ['--repartition', ...placing]),
+      `${commandOf('npx odradek produce', [copy], ['--repartition', ...placing])}\`` +
+      (placing.length === 0 ? unknown : ''),
   )
 }
 
