@@ -118,11 +118,18 @@ export function pairsOf(text: string): { name: string; value: string | null }[] 
 }
 
 /** These commands do not connect to brokers, or take their settings from a file that they name. */
-const LOCAL_COMMAND = /^odradek (dev|doctor \S+|service|node drain)( |$)/
+const LOCAL_COMMAND = /^(npx )?odradek (dev|doctor \S+|service|node drain)( |$)/
 const COMMAND = /^(npx )?odradek /
 
-/** Adds the options that reach the cluster, if `code` is a command that connects to one. */
+/** An operator of the shell, or the command between two. */
+const PART = / (?:&&|\|) |(?:\\.|'[^']*'|"[^"]*"|(?! (?:&&|\|) ).)+/gs
+
+/** Adds the options that reach the cluster to each command of `code` that connects to one. */
 export function withConnection(code: string, connection: Connection): string {
+  return code.replace(PART, (part) => connected(part, connection))
+}
+
+function connected(code: string, connection: Connection): string {
   const { registry } = connection
   const usesRegistry = registry !== undefined && code.startsWith('odradek schema ')
   const options = [...connection.options, ...(usesRegistry ? ['--registry', registry] : [])]

@@ -104,13 +104,15 @@ describe('console: commands in advice', () => {
   const options = ['-b', '[::1]:9092', '--command-config', 'secrets/client.properties']
 
   it('get the options that reach the cluster, whatever names they have', async () => {
-    const unit = fc.constantFrom('-', ' -- ', ' ', "'", '"', '\\', 'a')
+    const unit = fc.constantFrom('-', ' -- ', ' | ', ' ', "'", '"', '\\', 'a')
     const name = fc.string({ unit, minLength: 1 })
     await fc.assert(
       fc.property(name, name, (group, topic) => {
         const command = (more: readonly string[]) =>
           commandOf('odradek group reset', [group], [`--topic=${topic}`, ...more])
         assert.equal(withConnection(command([]), { options }), command(options))
+        const pipeline = (one: string) => `${one} && ${one} | ${one}`
+        assert.equal(withConnection(pipeline(command([])), { options }), pipeline(command(options)))
       }),
     )
   })
@@ -120,6 +122,7 @@ describe('console: commands in advice', () => {
       'odradek doctor FILE',
       'odradek node drain',
       'odradek dev',
+      'npx odradek dev',
       'retention.ms',
     ]) {
       assert.equal(withConnection(code, { options }), code)

@@ -172,4 +172,5 @@ function withCode(text: string, pattern: RegExp) {
 export const Prose = ({ text }: { text: string }) => withCode(text, /`([^`]+)`/)
 
 /** Renders an error or a summary, in which any backtick outside a command may belong to a name. */
-export const Message = ({ value }: { value: string }) => withCode(value, /`(odradek [^`]+)`/)
+export const Message = ({ value }: { value: string }) =>
+  withCode(value, /`((?:npx )?odradek [^`]+)`/)
