@@ -75,7 +75,7 @@ describe('tools/docs/examples', function () {
       // postgres.suite.ts runs these, with a database.
       if (example.page === 'docs/build/postgres.md') continue
       // The suites with the names of these pages run their programs together.
-      if (/^docs\/build\/(streams-changes|metering)\.md$/.test(example.page)) continue
+      if (/^docs\/build\/(streams-changes|metering|chat)\.md$/.test(example.page)) continue
       // chaos-tests/streams/page.slow.test.ts runs this one, with its files and two processes.
       if (example.file === 'analytics.mts') continue
       it(`${example.page}: ${example.file}`, () => check(example, project))
