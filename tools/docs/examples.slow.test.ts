@@ -54,7 +54,9 @@ describe('tools/docs/examples', () => {
     const missing = examples
       .flatMap(({ packages }) => packages)
       .filter((name) => !existsSync(join(ROOT, 'node_modules', name)))
-    const declarations = missing.map((name) => `declare module '${name}'\n`)
+    const declarations = missing
+      .flatMap((name) => [name, `${name}/*`])
+      .map((name) => `declare module '${name}'\n`)
     writeFileSync(join(cwd, 'missing.d.ts'), declarations.join(''))
     const tsc = (...args: string[]) =>
       spawnSync(process.execPath, [TSC, ...args], { cwd, encoding: 'utf8' })
