@@ -1,9 +1,10 @@
 /** The console and the API behind real proxies. */
 import assert from 'node:assert/strict'
 import { text } from 'node:stream/consumers'
+import { CHROMIUM } from '../../base/testing/chromium.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { ApiClient } from '../testing/api-client.ts'
-import { CHROMIUM, launch, Tab } from './testing/browser.ts'
+import { launch, Tab } from './testing/browser.ts'
 import { DevCluster } from './testing/dev-cluster.ts'
 import { programOf, type RunningProxy, startProxy } from './testing/proxy.ts'
 

@@ -1,8 +1,9 @@
 /** Uses the console's schema pages in Chromium, and produces a record with a schema. */
 import assert from 'node:assert/strict'
+import { CHROMIUM } from '../../base/testing/chromium.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
-import { CHROMIUM, launch, Tab } from './testing/browser.ts'
+import { launch, Tab } from './testing/browser.ts'
 import { DevCluster } from './testing/dev-cluster.ts'
 
 describe('console: schemas', () => {

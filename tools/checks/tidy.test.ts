@@ -210,7 +210,11 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   preact: ['http/console/'],
   '@preact/signals': ['http/console/'],
   uplot: ['http/console/ui/chart.tsx'],
-  'playwright-core': ['http/console/testing/', 'http/console/console.suite.ts'],
+  'playwright-core': [
+    'http/console/testing/',
+    'http/console/console.suite.ts',
+    'tools/docs/chat.suite.ts',
+  ],
   'axe-core': ['http/console/testing/'],
   kafkajs: [
     'http/console/testing/',

@@ -10,15 +10,15 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream'
-import type { Page } from 'playwright-core'
+import { chromium, type Page } from 'playwright-core'
 import { ensureBuilt } from '../../base/testing/build.ts'
+import { CHROMIUM } from '../../base/testing/chromium.ts'
 import { freePorts } from '../../base/testing/free-ports.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
-import { CHROMIUM, launch } from '../../http/console/testing/browser.ts'
 import { type Client, connect, string, topic } from '../../libraries/client/client.ts'
-import { queue } from '../../libraries/queue/queue.ts'
 import { must, ROOT } from '../deploy/tools.ts'
+import { sleep } from '../rig/processes.ts'
 import { ServerGroup } from '../rig/server-group.ts'
 import { blockOf, printedExamples } from './examples.ts'
 import { PRINTED_BROKER, Program, runCommands } from './program.ts'
@@ -93,7 +93,7 @@ describe(PAGE, function () {
     ports = await freePorts(2)
     workers.push(startWorker(), startWorker())
     await Promise.all([startServer(0), startServer(1), startBalancer()])
-    page = await stack.use(await launch()).newPage()
+    page = await stack.use(await chromium.launch({ executablePath: CHROMIUM! })).newPage()
     page.setDefaultTimeout(120_000)
   })
   after(() => stack.disposeAsync())
@@ -151,11 +151,10 @@ describe(PAGE, function () {
         [1, 'string'],
       ],
     )
-    const answers = queue('answers', string, client)
-    await answers.drained()
+    await sleep(10_000) // A worker that had not stopped would finish its answer.
     const key = streams[0]!.path.replace('/answers', 'acme')
     const sent = client.read(topic('tokens', { key: string, value: string }), { key })
-    assert.ok((await Array.fromAsync(sent)).length < TOKENS.length, 'the worker has stopped')
+    assert.ok((await Array.fromAsync(sent)).length < 60, 'the worker has stopped')
     await startServer(0)
   })
 

@@ -1,22 +1,15 @@
 /** Drives Chromium, and collects everything that must fail a test. */
 import assert from 'node:assert/strict'
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import axe from 'axe-core'
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
+import { CHROMIUM } from '../../../base/testing/chromium.ts'
 import { skip } from '../../../base/testing/skip.ts'
 
 const TIMEOUT_MS = 45_000
 /** A directory that receives a screenshot of each page that is checked for accessibility. */
 const SCREENSHOTS = process.env['SCREENSHOTS']
 let screenshotCount = 0
-
-export const CHROMIUM = [
-  process.env['CHROMIUM'],
-  '/usr/bin/chromium',
-  '/usr/bin/chromium-browser',
-  '/usr/bin/google-chrome',
-  '/Applications/Google Chrome.app/Contents/MacOS/Google Chrome',
-].find((path) => path !== undefined && existsSync(path))
 
 export function launch(): Promise<Browser> {
   return chromium.launch({ executablePath: CHROMIUM! })
