@@ -121,6 +121,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['base/crc32c.ts', 'node:zlib', 'synchronous and pure'],
   ['libraries/client/group/metadata-json.ts', 'node:zlib', 'synchronous and pure'],
   ['libraries/schemas/json/matcher.ts', 'node:vm', 'interrupts a pattern that backtracks'],
+  ['libraries/schemas/json/matcher.test.ts', 'node:vm', 'observes whether a timer starts'],
   ['libraries/streams/stores/pending.ts', 'node:v8', 'serializes values that have no codec'],
   ['libraries/streams/run/process.ts', '*', 'the host name and the cache directory'],
   ['libraries/client/options/signals.ts', '*', 'handles process signals'],
