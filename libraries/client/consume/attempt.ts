@@ -1,6 +1,6 @@
 /** One call of a handler, which receives this object as its context. */
 
-import { AsyncLocalStorage, type AsyncResource } from 'node:async_hooks'
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import type { Clock } from '../../../base/clock.ts'
 import type { HandlerContext } from '../types.ts'
 
@@ -17,6 +17,9 @@ export function runningAttempt(): Attempt | undefined {
 export function ofAttempt<T>(clock: Clock, call: Promise<T>): Promise<T> {
   return runningAttempt()?.time(clock, call) ?? call
 }
+
+/** Captures the caller's asynchronous context, for `Attempt.run`. */
+export const handlerScope = (): AsyncResource => new AsyncResource('odradek.handler')
 
 export class Attempt implements HandlerContext {
   readonly attempt: number

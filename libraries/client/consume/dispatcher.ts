@@ -5,7 +5,6 @@
  * Invariant: records with the same key, and batches of the same partition, start in offset order,
  * each after the one before it has finished. Only a failure of the record itself is dead-lettered.
  */
-import { AsyncResource } from 'node:async_hooks'
 import type { Clock, Timer } from '../../../base/clock.ts'
 import { messageOf } from '../../../base/errors.ts'
 import { ProcessingError } from '../errors.ts'
@@ -16,7 +15,7 @@ import { burstMaxOf, DRAIN_PART, ESTIMATE_DECAY, type KeyPace, nextPace } from '
 import { attemptDelayMs, faultOf } from '../retry.ts'
 import { NotReadyError, whenReady } from '../topics/codec.ts'
 import type { Topic } from '../topics/topic.ts'
-import { Attempt } from './attempt.ts'
+import { Attempt, handlerScope } from './attempt.ts'
 import type { Claim, Ticket } from './claim.ts'
 import { Item } from './decode.ts'
 import { BATCH_BYTES_MAX } from './record-batches.ts'
@@ -108,7 +107,7 @@ export class Dispatcher {
   readonly #options: DispatcherOptions
   readonly #clock: Clock
   /** Handlers run in the asynchronous context in which the consumer was started. */
-  readonly #scope = new AsyncResource('odradek.handler')
+  readonly #scope = handlerScope()
   readonly #queues = new WeakMap<Claim, Queue>()
   /**
    * The jobs that await their handler, a backoff or a dead letter. A Set would allocate a table

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict'
-import { AsyncResource } from 'node:async_hooks'
 import { setImmediate } from 'node:timers/promises'
 import { realClock } from '../../../base/real/clock.ts'
-import { Attempt } from '../consume/attempt.ts'
+import { Attempt, handlerScope } from '../consume/attempt.ts'
 import { string } from '../topics/codec.ts'
 import { topic } from '../topics/topic.ts'
 import { senderOf } from './sender.ts'
@@ -16,7 +15,7 @@ describe('libraries/client/produce/sender', () => {
     process.removeAllListeners('unhandledRejection')
     process.on('unhandledRejection', (error) => unhandled.push(error))
     try {
-      new Attempt(1).run(new AsyncResource('test'), () => {
+      new Attempt(1).run(handlerScope(), () => {
         void send(words, { value: 'one' })
         void send(words, [{ value: 'many' }])
       })

@@ -229,7 +229,7 @@ describe('schemas/json/validate', () => {
 
   it('gives the same verdicts on the fast path, which takes only what JSON keeps', () => {
     const random = new Choices(`${SEED}`)
-    const odd = [2 ** 60, 1n, Number.NaN, undefined, new Date(0), new Set(), { toJSON: () => 1 }]
+    const odd = [2 ** 60, 1n, Number.NaN, undefined, dateOf(0), new Set(), { toJSON: () => 1 }]
     const spoiled = (one: unknown): unknown => {
       const names = one instanceof Object ? Object.keys(one) : []
       if (names.length === 0) return random.pick(odd)
