@@ -55,6 +55,11 @@ const KNOWN: Record<string, History & { readonly stops: readonly Cause[] }> = {
     steps: [['compact during a pause']],
     stops: ['dropped tombstones'],
   },
+  'reports deleted input together with the other reasons, also before a start': {
+    features: ['sums'],
+    steps: [['add a sum after retention has deleted unread input']],
+    stops: ['new sum', 'deleted records'],
+  },
   'continues if retention has deleted only an aborted transaction': {
     features: ['sums'],
     steps: [['abort a transaction, which retention deletes'], ['traffic']],

@@ -3,7 +3,6 @@
 import { messageOf, UserError } from '../../base/errors.ts'
 import { commandOf } from '../../base/shell-command.ts'
 import { MESSAGE_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
-import { conflict } from '../client/admin/stream-apps.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { KafkaError } from '../client/errors.ts'
 import type { Truncation } from '../client/fetcher.ts'
@@ -54,24 +53,20 @@ export function lostTopic(name: string, topic: string): Reason {
 }
 
 /** Explains an offset that its partition no longer has. A shift moves only committed offsets. */
-export function outOfRange(
-  { name }: Pick<Definition, 'name'>,
-  reset: Truncation,
-  isCommitted: boolean,
-) {
+export function outOfRange(name: string, reset: Truncation, isCommitted: boolean): Reason {
   const { topic, partition, fromOffset, toOffset } = reset
   const moveTo = (to: string) => {
     const flags = isCommitted ? ['--shift', 0] : ['--topic', `${topic}:${partition}`, '--to', to]
     return commandOf('npx odradek group reset', [name], flags)
   }
   const scope = isCommitted ? ', here and in every other partition that has lost some' : ''
-  return conflict(
+  const text =
     toOffset > fromOffset
       ? `offsets ${fromOffset} to ${toOffset - 1} of ${topic}-${partition} were deleted before ` +
-          `${name} read them. To continue without them${scope}, run: ${moveTo('beginning')}`
+        `${name} read them. To continue without them${scope}, run: ${moveTo('beginning')}`
       : `${topic}-${partition} ends before offset ${fromOffset}, which ${name} has reached, ` +
-          `so it has lost records. To continue without them${scope}, run: ${moveTo('end')}`,
-  )
+        `so it has lost records. To continue without them${scope}, run: ${moveTo('end')}`
+  return { text }
 }
 
 /** Adds an explanation for the user to an error, or returns it unchanged if there is none. */

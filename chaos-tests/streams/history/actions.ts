@@ -131,6 +131,8 @@ export const ACTIONS = {
     async run(d) {
       await d.stop()
       const verdict = await d.ask(rebuildVerdict(remoteRequests(d.site.client), d.version.name))
+      // The offsets of the old name would keep its input from gaining partitions.
+      await d.ask(d.admin.deleteGroups([d.version.name]))
       await d.deploy({ ...d.version, name: `shop${d.nextId()}`, accept: [] })
       d.previous = undefined
       await d.createOutputs()
@@ -177,6 +179,16 @@ export const ACTIONS = {
       await d.stop()
       if (d.random.chance(0.5)) await TRAFFIC.sums(d)
       await expire(d)
+    },
+  },
+  'add a sum after retention has deleted unread input': {
+    feature: 'sums',
+    isAlone: true,
+    async run(d) {
+      await d.stop()
+      await TRAFFIC.sums(d)
+      await expire(d)
+      await deploy(d, { ...d.version, sums: [...d.version.sums, `sum-${d.nextId()}`] })
     },
   },
   'abort a transaction, which retention deletes': {

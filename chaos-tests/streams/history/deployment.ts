@@ -157,7 +157,7 @@ export class Deployment {
       const process = this.#process
       await this.site.runFor(ROUND_MS)
       // `streams describe` gives the reasons that do not depend on the program.
-      const described = /streams resume|was recreated/
+      const described = /streams resume|was recreated|of usage-\d+ were deleted/
       assert.equal(described.test(`${obstacles}`), isNew && described.test(`${process.error}`))
       const failure = await this.#compare(process.error === undefined).catch((error) => error)
       if (failure?.code === 'conflict') await this.follow(String(failure))
@@ -279,7 +279,7 @@ export class Deployment {
     const { reference, version } = this
     const { features } = version
     if (features.has('billing')) {
-      const prices = reference.prices()
+      const prices = reference.prices(version.isBackdated)
       const billed = (await this.#read('billed')).map(([, value]) => value as [number, number])
       for (const [id, price] of billed) assert.equal(price, prices.get(id) ?? price, `order ${id}`)
       assert.equal(new Set(this.#notified).size, this.#notified.length, 'a call was repeated')

@@ -4,6 +4,7 @@ import { gzipSync } from 'node:zlib'
 import { app, type Codec, json, session, string, topic, tumbling } from '../app.ts'
 import { ownTopics } from '../graph/topics.ts'
 import { driver } from '../testing/driver.ts'
+import { mismatchedCounts } from '../topics/partition-counts.ts'
 
 /** The CRC-32 that librdkafka's default partitioner uses. */
 const crc32Of = (key: string) => Buffer.from(gzipSync(key)).readUInt32LE(gzipSync(key).length - 8)
@@ -209,11 +210,8 @@ describe('operators', () => {
         .lookup(t.table('people', users), () => 1)
         .to(out)
     })
-    const counts: Record<string, number> = { orders: 3, users: 4 }
-    assert.throws(
-      () => ownTopics(joined, (name) => counts[name]!),
-      /orders \(3 partitions\) and users \(4\) .*keyBy/,
-    )
+    const [reason] = mismatchedCounts(joined, new Map(Object.entries({ orders: 3, users: 4 })))
+    assert.match(reason!.text, /orders \(3 partitions\) and users \(4\) .*keyBy/)
   })
 
   it('create internal topics that are co-partitioned with their inputs', () => {

@@ -139,6 +139,10 @@ export function isDeclared({ sink, sendsTo = [] }: Node, topic: string): boolean
   return sink?.topic === topic || sendsTo.includes(topic)
 }
 
+/** Returns the table from which `filter` and `map` have derived one. */
+export const originOf = (table: Node): Node =>
+  table.derive ? originOf(table.inputs[0]!.node) : table
+
 /** Returns the tables in which an operator looks up rows. */
 export function tablesOf({ reads = [] }: Node): Node[] {
   return reads.filter(({ kind }) => kind !== 'timers')

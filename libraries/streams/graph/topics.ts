@@ -1,8 +1,3 @@
-/**
- * Determines the partition count of each sub-topology and the internal topics (changelog and
- * repartition topics) that the operators need.
- */
-import { UserError } from '../../../base/errors.ts'
 import { isRowCodec } from '../stores/foreign-records.ts'
 import type { Store } from '../stores/store.ts'
 import { changelogOf, type Definition } from './definition.ts'
@@ -56,11 +51,7 @@ export function rowTopicsOf(app: Definition): string[] {
   })
 }
 
-/**
- * Lists the internal topics. `countOf` returns the partition count of a topic, which is undefined
- * for a repartition topic that does not exist yet. Throws if
- * the inputs of a sub-topology are not co-partitioned.
- */
+/** Lists the internal topics. `countOf` returns undefined for one that does not exist yet. */
 export function ownTopics(
   app: Definition,
   countOf: (topic: string) => number | undefined,
@@ -68,7 +59,6 @@ export function ownTopics(
 ): OwnTopic[] {
   return app.parts.flatMap((part) => {
     const partitions = partitionsOf(app, part, countOf)
-    checkCounts(app.name, part, countOf, partitions)
     const stores = part.stores.flatMap(({ store }) => {
       const name = store!.isCopy ? backupOf(store!) : store!.changelog
       return name === undefined ? [] : [{ name, partitions, configs: configsOf(store!) }]
@@ -84,7 +74,7 @@ export function ownTopics(
  * Returns the partition count of a part's inputs. If it reads only repartition topics and they do
  * not exist yet, that is the maximum among upstream parts.
  */
-function partitionsOf(
+export function partitionsOf(
   app: Definition,
   part: Part,
   countOf: (topic: string) => number | undefined,
@@ -95,29 +85,15 @@ function partitionsOf(
   const outer = topics.find(({ isOwn }) => !isOwn)
   if (outer !== undefined) return countOf(outer.topic.name)!
   const names = topics.map(({ topic }) => topic.name)
-  // A repartition topic keeps its partitions when an upstream topic gains some.
-  const existing = names.map(countOf).find((count) => count !== undefined)
+  // A repartition topic keeps its partitions, and a new one takes those of the state that it feeds.
+  const changelogs = part.stores.map(({ store }) => store!.changelog)
+  const existing = [...names, ...changelogs].map(countOf).find((count) => count !== undefined)
   if (existing !== undefined) return existing
   const feeding = app.parts.filter((one) => {
     const feeds = one.nodes.some(({ sink }) => sink !== undefined && names.includes(sink.topic))
     return feeds && one !== part && !passed.includes(one)
   })
   return Math.max(...feeding.map((one) => partitionsOf(app, one, countOf, [...passed, part])))
-}
-
-function checkCounts(
-  app: string,
-  { sources }: Part,
-  countOf: (topic: string) => number | undefined,
-  partitions: number,
-): void {
-  const names = sources.flatMap(({ source }) => (source!.isOwn ? [] : [source!.topic.name]))
-  const odd = names.find((name) => countOf(name) !== partitions)
-  if (odd === undefined) return
-  throw new UserError(
-    `${app}: topics ${names[0]} (${partitions} partitions) and ${odd} (${countOf(odd)}) are not ` +
-      'co-partitioned; repartition one of them with keyBy',
-  )
 }
 
 /** Expired windows are purged with DeleteRecords, which needs the `delete` policy. */

@@ -190,7 +190,7 @@ export function resumeAt(app: Outline, facts: PartitionFacts): Found | Reason {
     if (offset <= startOffset) return { ...found, metadata }
     if (startOffset <= checkpoint.offset) return { ...found, offset: checkpoint.offset, metadata }
     const reset = { topic, partition, fromOffset: checkpoint.offset, toOffset: startOffset }
-    return { text: outOfRange(app, reset, false).message }
+    return outOfRange(app.name, reset, false)
   } else if (
     use === 'stream' ||
     offset === checkpoint.offset ||

@@ -6,12 +6,14 @@
 import { bytesOf } from '../../../base/byte-text.ts'
 import { GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED } from '../../../base/wire/errors.ts'
 import { describeGroup } from '../../client/admin/groups.ts'
-import { remoteRequests } from '../../client/admin/requests.ts'
+import { lookUpEach } from '../../client/admin/offset-lookup.ts'
+import { type AdminRequests, remoteRequests } from '../../client/admin/requests.ts'
 import { topicExists } from '../../client/admin/setup.ts'
 import { CHECKPOINTS, isRepartitionTopic } from '../../client/admin/stream-topics.ts'
 import { topicSetting } from '../../client/admin/topic-setting.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import { hasCode } from '../../client/errors.ts'
+import type { Truncation } from '../../client/fetcher.ts'
 import { changelogOf, type Definition } from '../graph/definition.ts'
 import { keyOf, type Position } from '../partition.ts'
 import { committedPositions } from '../predecessors.ts'
@@ -19,7 +21,7 @@ import { stateFetcher, TopicChangelog } from '../state/changelog.ts'
 import { RecordQueue } from '../tasks/record-queue.ts'
 import { isWatermark } from '../time/reports.ts'
 import { stampOf } from '../time/stamp-headers.ts'
-import { Checkpoints, isOwn } from './checkpoints.ts'
+import { Checkpoints, type Found, isOwn } from './checkpoints.ts'
 import { outlineOf, storedOutline } from './outline.ts'
 import { stateTopicsOf, TOPOLOGY_KEY, type Topology, topologyTopicOf } from './topology.ts'
 import { copiesOf, type Facts, isRepartitioned, storesToScan } from './verdict.ts'
@@ -75,7 +77,18 @@ export async function factsOf(cluster: Cluster, name: string, starting?: Startin
     positions,
     hasRun: positions.some(({ offset }) => offset > 0),
     moved: await Promise.all(moved),
+    // A member may have moved on since the positions were read.
+    deleted:
+      members.length > 0
+        ? []
+        : await deletedOf(
+            cluster,
+            found.filter((one) => isOwn(outline, one)),
+          ),
     topicIds,
+    partitionCounts: new Map(
+      topicIds.keys().map((topic) => [topic, cluster.known(topic)!.partitions.length]),
+    ),
     compacted: await filtered([...new Set(app && copiesOf(app).flat())], async (topic) => {
       const policy =
         (await exists(cluster, topic)) && topicSetting(cluster, topic, 'cleanup.policy')
@@ -85,6 +98,21 @@ export async function factsOf(cluster: Cluster, name: string, starting?: Startin
     withEntries,
     members: members.length > 0 ? { topics: state === 'Stable' ? assigned : undefined } : undefined,
   }
+}
+
+/** Leaves out a partition whose leader cannot tell, which must not hold up the others. */
+async function deletedOf(cluster: Cluster, found: readonly Found[]): Promise<Truncation[]> {
+  const requests: AdminRequests = { ...remoteRequests(cluster), isTemporary: () => false }
+  const deleted: Truncation[] = []
+  for (const [topic, own] of Map.groupBy(found, (one) => one.topic)) {
+    const partitions = own.map(({ partition }) => partition)
+    const starts = await lookUpEach(requests, { topic, partitions, at: 'earliest' })
+    for (const { partition, offset: fromOffset = 0 } of own) {
+      const toOffset = Number(starts.get(partition))
+      if (toOffset > fromOffset) deleted.push({ topic, partition, fromOffset, toOffset })
+    }
+  }
+  return deleted
 }
 
 function unlessUnknown(error: unknown) {

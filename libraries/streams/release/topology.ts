@@ -85,6 +85,8 @@ export function compareTopology(app: Definition, comparison: Comparison) {
   const flow = new Dataflow(app.parts)
   const next: Record<string, OperatorState> = {}
   const reasons: Reason[] = []
+  const tables = flow.nodes.flatMap((node) => node.lookedUp ?? [])
+  const lookedUp = reachable(tables, (one) => feedingOf(flow, one))
   for (const [name, one] of Object.entries(stored)) {
     const isUnread = one.sources?.every((topic) => !inputsOf(app).includes(topic)) === true
     next[name] = { ...one, isRemoved: true, isUpToDate: isUnread && !hasMissed(one) }
@@ -115,7 +117,10 @@ export function compareTopology(app: Definition, comparison: Comparison) {
     const isAdded = node.follows !== undefined && isNew && (before === undefined || isRemoved)
     const count = addedCount + Number(isAdded === true)
     const { holdsWork } = node
-    const history = [...new Set([...(before?.history ?? []), ...historyOf(flow, upstream)])]
+    // The results of a lookup need the earlier rows even if they reach no state.
+    const isLookedUp = node.store?.isCopy && lookedUp.has(node)
+    const rows = isLookedUp ? [node.store.changelog] : historyOf(flow, upstream)
+    const history = [...new Set([...(before?.history ?? []), ...rows])]
     next[id] = {
       ...own,
       ...(count > 0 && { addedCount: count }),

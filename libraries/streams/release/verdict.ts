@@ -6,12 +6,15 @@
  */
 import { commandOf } from '../../../base/shell-command.ts'
 import { CHECKPOINTS, isRepartitionTopic, isTable } from '../../client/admin/stream-topics.ts'
+import type { Truncation } from '../../client/fetcher.ts'
 import { type Reason, unaccepted } from '../doubts.ts'
-import { lostTopic } from '../error-messages.ts'
-import { Dataflow, reachable } from '../graph/dataflow.ts'
+import { lostTopic, outOfRange } from '../error-messages.ts'
+import { Dataflow, originOf, reachable } from '../graph/dataflow.ts'
 import { changelogOf, type Definition } from '../graph/definition.ts'
+import type { Node } from '../graph/graph.ts'
 import type { GroupPosition } from '../predecessors.ts'
 import { PENDING_FORM } from '../stores/store-form.ts'
+import { mismatchedCounts } from '../topics/partition-counts.ts'
 import { type PartitionFacts, resumeAt } from './checkpoints.ts'
 import { isStream, type Outline } from './outline.ts'
 import {
@@ -36,8 +39,11 @@ export interface Facts {
   readonly hasCheckpoints: boolean
   /** The input partitions whose offsets are missing, or were not committed by an instance. */
   readonly moved?: readonly PartitionFacts[]
+  /** The input partitions that begin after the offset at which an instance has stopped. */
+  readonly deleted?: readonly Truncation[]
   /** The IDs of the topics that exist. */
   readonly topicIds: ReadonlyMap<string, string>
+  readonly partitionCounts?: ReadonlyMap<string, number>
   /** The compacted topics among those of `copiesOf`. */
   readonly compacted?: readonly string[]
   /** The repartition topics that are no longer read, but have unprocessed records. */
@@ -61,12 +67,15 @@ export function verdictOf(facts: Facts, app?: Definition): Verdict {
   const { outline, stored, positions, hasRun, members } = facts
   const lost = lostTopicsOf(facts)
   const ofState = [...movedOffsets(facts), ...lost.map((one) => lostTopic(outline.name, one))]
+  // One command accepts the loss in all partitions.
+  if (facts.deleted?.[0]) ofState.push(outOfRange(outline.name, facts.deleted[0], true))
   if (app === undefined) return { topology: stored, reasons: ofState }
   // A lost changelog does not make its operator new.
   const exists = (topic: string) => !hasRun || facts.topicIds.has(topic) || lost.includes(topic)
   const comparison = { stored: hasRun ? stored : {}, exists, positions }
   const { topology, reasons } = compareTopology(app, comparison)
   reasons.unshift(...ofState)
+  if (facts.partitionCounts) reasons.push(...mismatchedCounts(app, facts.partitionCounts))
   reasons.push(...(facts.changedFunctions ?? []), ...droppedTombstones(facts, app))
   // The last version may still finish its work.
   if (members === undefined) reasons.push(...leftovers(facts, topology))
@@ -148,16 +157,19 @@ function lostTopicsOf({ outline, stored, positions, hasRun, notes, topicIds }: F
   })
 }
 
-/** Returns the streams whose records reach an output topic without passing state or a handler. */
+/** Returns the topics whose records reach an output topic without state, and without tombstones. */
 export function copiesOf({ parts }: Definition): (readonly [from: string, to: string])[] {
   const flow = new Dataflow(parts)
+  const before = (nodes: readonly Node[]) => [
+    ...reachable(nodes, (one) => (one.store || one.kind === 'each' ? [] : feedingOf(flow, one))),
+  ]
   return flow.nodes.flatMap((node) => {
     if (node.sink?.isOwn !== false) return []
-    const upstream = reachable([node], (one) =>
-      one.store || one.kind === 'each' ? [] : feedingOf(flow, one),
-    )
-    const streams = [...upstream].filter(({ kind }) => kind === 'stream')
-    return streams.map(({ name }) => [name!, node.sink!.topic] as const)
+    const dropping = before([node]).filter(({ kind, lookedUp }) => kind === 'stream' || lookedUp)
+    const sources = before(dropping)
+      .flatMap((one) => originOf(one).source ?? [])
+      .filter(({ isOwn }) => !isOwn)
+    return sources.map(({ topic }) => [topic.name, node.sink!.topic] as const)
   })
 }
 
@@ -165,8 +177,9 @@ function droppedTombstones({ compacted = [] }: Facts, app: Definition): Reason[]
   const copies = copiesOf(app).filter((pair) => pair.every((topic) => compacted.includes(topic)))
   return copies.map(([from, to]) => {
     const text =
-      `t.stream drops the tombstones of the compacted topic ${from}, so a deleted row would stay ` +
-      `in ${to}. Read it with t.table(...).updates(), which passes a deletion on as a null value`
+      `t.stream or a lookup drops the tombstones of the compacted topic ${from}, so a deleted row ` +
+      `would stay in ${to}. Read it with t.table, use join or joinBy in place of a lookup, and ` +
+      'write the updates(), which pass a deletion on as a null value'
     return { text, doubt: [to, 'tombstones'] }
   })
 }

@@ -1,5 +1,6 @@
 /** Fetches the open partitions of an instance, as far as their buffers have room. */
 
+import { conflict } from '../../client/admin/stream-apps.ts'
 import type { FetchedBatches } from '../../client/fetched-batches.ts'
 import {
   type PartitionEnd,
@@ -152,7 +153,7 @@ export class Fetcher {
       if (tasks.partition(input) !== input) continue
       const offset = committed.find((one) => keyOf(one) === keyOf(input))?.offset ?? -1
       const isPurged = reset.fromOffset < reset.toOffset && reset.toOffset <= offset
-      if (!isPurged) throw outOfRange(app, reset, offset !== -1)
+      if (!isPurged) throw conflict(outOfRange(app.name, reset, offset !== -1).text)
       this.#listener.onOvertaken()
     }
     this.#resets.clear()

@@ -573,9 +573,9 @@ export class Input implements TopicPartition {
   }
 
   get #current(): Witness {
-    const { offset, sizeBytes } = this.record
-    const { arrivedMs } = this
-    return { offset, timeMs: this.#validMs, arrivedMs, presentMs: this.#presentMs, sizeBytes }
+    const { offset, sizeBytes, writtenMs } = this.record
+    const [timeMs, arrivedMs, presentMs] = [this.#validMs, this.arrivedMs, this.#presentMs]
+    return { offset, timeMs, arrivedMs, presentMs, writtenMs, sizeBytes }
   }
 
   /** Returns a fetched record after the current one. Callers must not skip an index. */
@@ -590,10 +590,10 @@ export class Input implements TopicPartition {
 
   #witnessOf(reader: BatchReader, arrivedMs: WallMs): Witness {
     this.#later.read(reader)
-    const { offset, sizeBytes } = reader
+    const { offset, sizeBytes, timestampMs: writtenMs } = reader
     const timeMs = this.#witnessedMs(this.#later, this.#validMsOf(this.#later))
     const presentMs = this.#presentMsOf(this.#later, arrivedMs)
-    return { offset, timeMs, arrivedMs, presentMs, sizeBytes }
+    return { offset, timeMs, arrivedMs, presentMs, writtenMs, sizeBytes }
   }
 
   /**

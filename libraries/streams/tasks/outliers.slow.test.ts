@@ -42,6 +42,16 @@ const counting =
 describe('a record that is ahead of its partition', () => {
   const LAST: Row = ['end', NOW_MS + 9 * DAY]
 
+  it('is ignored in a long run that begins a backlog, if the timestamps contradict it', async () => {
+    const timed = (rows: Row[], aheadMs: number) =>
+      rows.map(([key, ms]): Row => [key, ms, ms + aheadMs])
+    const upload = timed(every(40, 1, NOW_MS - 40), 10 * MINUTE).map(
+      ([, ...rest]): Row => ['b', ...rest],
+    )
+    const rows = [...upload, ...timed([...every(300, SECOND), LAST], 0)]
+    assert.equal(sumOf(await backlog(counting({ time: (ms) => Number(ms) }), rows)), 300)
+  })
+
   it('does not make live records late', async () => {
     const d = driver(app('shop', counting()), { startMs: NOW_MS, partitions: 2 })
     for (let at = 0; at < 30; at++) {

@@ -19,10 +19,6 @@ interface Row {
   readonly value: unknown
 }
 
-/** Returns the table from which `filter` and `map` have derived one. */
-export const originOf = (table: Node): Node =>
-  table.derive ? originOf(table.inputs[0]!.node) : table
-
 const rowIn = (table: Node, key: unknown, value: unknown): unknown =>
   table.derive ? table.derive(rowIn(table.inputs[0]!.node, key, value), key) : value
 

@@ -37,6 +37,7 @@ export interface Witness {
   readonly arrivedMs: WallMs
   /** The moment by which the time is in the future or not: its arrival, or an earlier one. */
   readonly presentMs: WallMs
+  readonly writtenMs: number
   readonly sizeBytes: number
 }
 
@@ -69,6 +70,8 @@ export function judge(
     if (witness.timeMs < Math.max(0, clockMs - jumpMs)) continue
     if (witness.timeMs < lowest.timeMs) lowest = { at, timeMs: witness.timeMs }
     if (witness.timeMs < timeMs - jumpMs) returning++
+    // Without a clock, only its own timestamp can tell that a witness is an outlier too.
+    else if (clockMs <= 0 && witness.timeMs > witness.writtenMs + JUMP_MS) continue
     else if (++confirming === CONFIRMATIONS) break
     // Mutation test: streams-follow-outlier
     if (returning < Math.max(RETURNS, confirming + margin)) continue

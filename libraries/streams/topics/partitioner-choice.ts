@@ -197,7 +197,7 @@ async function sampleOf(cluster: Cluster, topic: string): Promise<Sample> {
   const { length } = (await cluster.topic(topic)).partitions
   if (length < 2) return sample
   const options = { startAt: 'earliest', maxWaitMs: 0, partitionBytes: SAMPLE_BYTES } as const
-  const consumer = new Fetcher(cluster, options)
+  const consumer = new Fetcher(cluster, { ...options, isolation: 'committed' })
   await consumer.assign(Array.from({ length }, (_, partition) => ({ topic, partition })))
   for (let polls = 0; polls < SAMPLE_POLLS; polls++) {
     const records = await consumer.poll()

@@ -1,18 +1,17 @@
 /** Validates an application's topics and creates its internal topics. */
 
 import { createDeadLetterTopic, topicExists } from '../../client/admin/setup.ts'
-import { ANY_ADVICE, conflict, KEY_BY_ADVICE } from '../../client/admin/stream-apps.ts'
 import { CHECKPOINTS_SUFFIX } from '../../client/admin/stream-topics.ts'
 import { topicSetting } from '../../client/admin/topic-setting.ts'
 import type { Cluster, TopicOptions } from '../../client/cluster.ts'
+import { stopFor } from '../doubts.ts'
 import { isUnknownTopic, missingTopic } from '../error-messages.ts'
 import { type Definition, hasState } from '../graph/definition.ts'
-import { declaredIn } from '../graph/partitioners.ts'
 import { internalTopicsOf, ownTopics, rowTopicsOf } from '../graph/topics.ts'
-import { StateError } from '../state-error.ts'
 import type { Store } from '../stores/store.ts'
 import { deadlinesOf } from './erasure.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
+import { mismatchedCounts } from './partition-counts.ts'
 import { rowBytesFor } from './topic-facts.ts'
 
 const MAX_BYTES = 'max.message.bytes'
@@ -32,31 +31,21 @@ export async function prepareTopics(
   const counts = new Map<string, number>()
   for (const { changelog } of app.globals) await cluster.refresh(changelog)
   for (const { source, calls } of app.parts.flatMap((part) => part.nodes)) {
-    if (source !== undefined) {
-      const { name } = source.topic
-      if (!source.isOwn) counts.set(name, (await cluster.refresh(name)).partitions.length)
-      else if (await topicExists(cluster, name)) {
-        counts.set(name, await partitionsOfMade(cluster, name))
-      }
-    }
+    if (source?.isOwn === false)
+      counts.set(source.topic.name, (await cluster.refresh(source.topic.name)).partitions.length)
     const dead = calls?.deadLetter ?? (source?.handler === undefined ? source?.dead : undefined)
     if (dead !== undefined) await prepareDead(cluster, dead, calls?.name ?? app.name)
   }
-  // A new repartition topic takes the partition count of the state that it feeds.
-  for (const { sources, stores } of app.parts) {
-    if (sources.some(({ source }) => counts.has(source!.topic.name))) continue
-    for (const { changelog } of stores.map(({ store }) => store!)) {
-      if (!(await topicExists(cluster, changelog))) continue
-      counts.set(sources[0]!.source!.topic.name, await partitionsOfMade(cluster, changelog))
-      break
-    }
-  }
   const rowTopics = rowTopicsOf(app)
   // Without AlterConfigs, a topic's size limit cannot be raised after its creation.
-  const size = rowTopics.length > 0 && (await rowLimitOf(cluster, [...counts.keys()], app))
+  const size = rowTopics.length > 0 && (await rowLimitOf(cluster, [...counts.keys()]))
+  const isLogged = (store: Store) => !store.isCopy || backupOf(store) !== undefined
+  for (const name of internalTopicsOf(app, isLogged))
+    if (await topicExists(cluster, name)) counts.set(name, await partitionsOfMade(cluster, name))
+  stopFor(app, mismatchedCounts(app, counts, isLogged))
   const deadlines = await deadlinesOf(cluster, app)
   for (const own of ownTopics(app, (one) => counts.get(one), backupOf)) {
-    const { name, partitions } = own
+    const { name } = own
     const deadline = deadlines.get(name)
     const inherited = deadline && { [deadline.setting]: String(deadline.lagMs) }
     await prepareInternalTopic(
@@ -64,16 +53,7 @@ export async function prepareTopics(
       own,
       rowTopics.includes(name) ? { ...size, ...inherited } : inherited,
     )
-    const count = await partitionsOfMade(cluster, name)
-    if (count === partitions) continue
-    const mismatch = mismatchOf(app, name, count, partitions)
-    const part = app.parts.find((one) => internalTopicsOf({ ...app, parts: [one] }).includes(name))!
-    const problem = `${mismatch}, so its keys no longer match`
-    if (part.stores.some(({ store }) => store!.isCopy))
-      throw new StateError(`${problem}. A table needs a new topic, and a new application name`)
-    throw declaredIn(part) === 'any'
-      ? new StateError(`${problem}. ${ANY_ADVICE}`)
-      : conflict(`${problem}. ${KEY_BY_ADVICE}`)
+    await partitionsOfMade(cluster, name)
   }
   if (!hasState(app)) return
   const name = app.name + CHECKPOINTS_SUFFIX
@@ -82,22 +62,9 @@ export async function prepareTopics(
   await partitionsOfMade(cluster, name)
 }
 
-async function rowLimitOf(cluster: Cluster, topics: readonly string[], app: Definition) {
-  const internal = internalTopicsOf(app)
-  const inputs = topics.filter((topic) => !internal.includes(topic))
+async function rowLimitOf(cluster: Cluster, inputs: readonly string[]) {
   const limits = await Promise.all(inputs.map((one) => topicSetting(cluster, one, MAX_BYTES)))
   return { [MAX_BYTES]: String(rowBytesFor(Math.max(0, ...limits.map((one) => Number(one ?? 0))))) }
-}
-
-/** Describes an internal topic that has `count` partitions but needs `wanted`. */
-function mismatchOf(app: Definition, topic: string, count: number, wanted: number): string {
-  for (const { sources, stores } of app.parts) {
-    const state = stores.find(({ store }) => store!.changelog === topic)?.store?.name
-    const input = sources.find(({ source }) => !source!.isOwn)?.source?.topic.name
-    if (state === undefined || input === undefined) continue
-    return `${input} has ${wanted} partitions, but the state of ${state} has ${count}`
-  }
-  return `${topic} has ${count} partitions, but the input of ${app.name} now has ${wanted}`
 }
 
 async function prepareDead(cluster: Cluster, dead: string, reader: string): Promise<void> {
