@@ -96,6 +96,9 @@ export type {
   TimeWindows,
   Windowed,
 } from './flow/windows/windows.ts'
+
+import { Dataflow } from './graph/dataflow.ts'
+
 export { calendar, hopping, session, sliding, tumbling } from './flow/windows/windows.ts'
 export type { RecordInfo } from './graph/graph.ts'
 export type { AppHealth, Running, StartOptions } from './running.ts'
@@ -163,7 +166,13 @@ export function app<R>(name: string, build: (t: Builder) => R): App<R> {
   }
   checkSameTime(flow.nodes)
   for (const part of parts) declaredIn(part)
-  const definition = { name, parts, globals: flow.globals, guards: flow.guards }
+  const definition = {
+    name,
+    parts,
+    flow: new Dataflow(parts),
+    globals: flow.globals,
+    guards: flow.guards,
+  }
   return {
     ...definition,
     made,

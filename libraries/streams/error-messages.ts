@@ -97,20 +97,12 @@ export async function missingInput(
   cluster: Cluster,
   app: Definition,
 ): Promise<UserError | undefined> {
-  for (const { reader, topic } of readersOf(app)) {
+  const readers = new Map(app.globals.map(({ changelog }) => [changelog, app.name]))
+  for (const { isOwn, topic, handler = app.name } of app.flow.sources)
+    if (!isOwn) readers.getOrInsert(topic.name, handler)
+  for (const [topic, reader] of readers) {
     const isMissing = await cluster.refresh(topic).then(() => false, isUnknownTopic)
     if (isMissing) return missingTopic(topic, cluster, `which ${reader} reads`)
   }
   return undefined
-}
-
-/** Lists the external input topics and the handler or application that reads each. */
-function readersOf({ name, globals, parts }: Definition): { reader: string; topic: string }[] {
-  const sources = parts.flatMap((part) => part.sources.map(({ source }) => source!))
-  return [
-    ...globals.map(({ changelog }) => ({ reader: name, topic: changelog })),
-    ...sources.flatMap(({ isOwn, topic, handler = name }) => {
-      return isOwn ? [] : [{ reader: handler, topic: topic.name }]
-    }),
-  ]
 }

@@ -1,9 +1,8 @@
 /** Reads what other instances have committed, including the previous owners of partitions. */
 import type { Cluster } from '../client/cluster.ts'
 import { CoordinatorLink, fetchCommitted } from '../client/coordinator.ts'
-import { isTransient, persist } from '../client/retry.ts'
+import { persist } from '../client/retry.ts'
 import type { Definition } from './graph/definition.ts'
-import { topicsOf } from './graph/graph.ts'
 import { progressIn } from './offset-metadata.ts'
 import type { Position } from './partition.ts'
 
@@ -34,31 +33,4 @@ export async function committedPositions(
       return { topic, partition, offset, metadata: metadata ?? '', ...progressIn(metadata ?? '') }
     })
   })
-}
-
-/**
- * Returns the metadata of the offsets that were last committed for the inputs of a store
- * partition, or an empty list if the coordinator is currently unavailable.
- */
-export async function committersOf(
-  cluster: Cluster,
-  app: Definition,
-  { store, partition }: { readonly store: string; readonly partition: number },
-): Promise<string[]> {
-  const options = { requireStable: false, timeoutMs: cluster.options.timeoutMs }
-  const topics = topicsBehind(app, store).map((name) => ({ name, partitionIndexes: [partition] }))
-  try {
-    const connection = await new CoordinatorLink(cluster, app.name).connection()
-    const found = await fetchCommitted(connection, app.name, topics, options)
-    return [
-      ...new Set(found.flatMap((one) => one.partitions.map(({ metadata }) => metadata ?? ''))),
-    ]
-  } catch (error) {
-    if (isTransient(error)) return []
-    throw error
-  }
-}
-
-function topicsBehind({ parts }: Definition, store: string): string[] {
-  return topicsOf(parts.find(({ stores }) => stores.some((node) => node.store!.name === store))!)
 }

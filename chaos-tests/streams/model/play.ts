@@ -92,7 +92,7 @@ export function expectedOf(
   const program = new Program(random.split('program'), seed)
   const build = (t: Builder) => program.build(t, { options: {}, later: (run) => run() })
   const reference = new Interpreter(build)
-  const plans = plansOf(app('model', build).parts)
+  const plans = plansOf(app('model', build).flow)
   reference.wallClockMs = START_MS
   reference.isJudged = (topic) => plans.some(({ inputs }) => inputs.get(topic)?.isJudged)
   const input = distort(

@@ -481,10 +481,7 @@ export class Flow {
       store: (name, key, value) => this.#store('table', name, key, value),
       repartition: (from, topic) => this.#repartition(from, topic),
       feedback: (topic) => this.#add(source({ ...sourceOf(topic, true, {}), isAddressed: true })),
-      hasDeadLetter: (node) => {
-        const flow = new Dataflow(partsOf(this.nodes))
-        return deadLetterOf(flow, node) !== undefined
-      },
+      hasDeadLetter: (node) => deadLetterOf(new Dataflow(partsOf(this.nodes)), node) !== undefined,
       stream: (output) => this.#streamFrom(output),
       queryable: (node) => queryable(node, { isState: true }),
       table: (node) => this.#tableOf(node, node.store!.key, node.store!.value),

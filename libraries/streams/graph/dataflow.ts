@@ -2,7 +2,8 @@
  * The whole graph of an application, in which a topic that the application writes and reads is an
  * edge like any other. It has no cycles, even where tasks feed each other.
  */
-import { type Edge, type Node, type Part, topicsOf } from './graph.ts'
+import type { Store } from '../stores/store.ts'
+import { type Edge, type Node, type Part, type Source, topicsOf } from './graph.ts'
 
 /** An edge, seen from the operator that it leaves. */
 export interface Taker {
@@ -17,17 +18,23 @@ export function reachable<T>(items: readonly T[], next: (item: T) => readonly T[
   return found
 }
 
+/** Returns the given nodes and all that precede them in their task. */
+export const upstreamOf = (nodes: readonly Node[]): Node[] => [
+  ...reachable(nodes, ({ inputs }) => inputs.map((edge) => edge.node)),
+]
+
 /** Caches the results of a recursive function of a node. */
 export function memoized<T>(compute: (node: Node) => T): (node: Node) => T {
   const known = new Map<Node, T>()
-  return (node) => {
-    return known.getOrInsertComputed(node, () => compute(node))
-  }
+  return (node) => known.getOrInsertComputed(node, compute)
 }
 
 export class Dataflow {
   readonly parts: readonly Part[]
   readonly nodes: readonly Node[]
+  readonly sources: readonly Source[]
+  /** The stores of the tasks, which do not include the global tables. */
+  readonly stores: readonly Store[]
   /** The operators that write to each topic that the application also reads. */
   readonly writers = new Map<string, Node[]>()
   readonly #parts = new Map<Node, Part>()
@@ -36,6 +43,8 @@ export class Dataflow {
   constructor(parts: readonly Part[]) {
     this.parts = parts
     this.nodes = parts.flatMap(({ nodes }) => nodes)
+    this.sources = this.nodes.flatMap(({ source }) => source ?? [])
+    this.stores = this.nodes.flatMap(({ store }) => store ?? [])
     for (const part of parts) for (const node of part.nodes) this.#parts.set(node, part)
     for (const node of this.nodes) this.#takers.set(node, [])
     for (const node of this.nodes) {
@@ -71,14 +80,29 @@ export class Dataflow {
 
   /** Returns the input topics that an operator writes to. */
   writtenBy(node: Node): string[] {
-    const topics: string[] = []
-    for (const [topic, nodes] of this.writers) if (nodes.includes(node)) topics.push(topic)
-    return topics
+    return [...this.writers.keys()].filter((topic) => this.writers.get(topic)!.includes(node))
   }
 
   /** Returns the operators whose records reach a node directly. */
   feeding(node: Node): Node[] {
     return [...node.inputs.map((edge) => edge.node), ...this.writersOf(node)]
+  }
+
+  /** Works like `feeding`, except that an input topic has no operators before it. */
+  readonly feedingWithin = (node: Node): Node[] =>
+    node.source?.isOwn === false ? [] : this.feeding(node)
+
+  /** The opposite of `feeding`. */
+  fedBy(node: Node): Node[] {
+    const readers = this.writtenBy(node).flatMap((topic) => this.sourcesOf(topic))
+    return [...this.takers(node).map((taker) => taker.node), ...readers]
+  }
+
+  /** Returns the operators that need every row of a table. */
+  followersOf(table: Store): Node[] {
+    return this.nodes.filter(({ follows, inputs }) => {
+      return follows !== undefined && inputs.some((edge) => edge.node.store === table)
+    })
   }
 
   /** Works like `feeding`, and adds the tables that the node reads. */
@@ -117,21 +141,25 @@ export class Dataflow {
     return this.sourcesOf(topic).some((reader) => upstream.has(this.partOf(reader)))
   }
 
-  /** Whether the results of an operator depend on the order in which it receives records. */
-  isOrderSensitive(node: Node): boolean {
-    const hasState = node.store !== undefined || (node.reads ?? []).length > 0
-    return hasState || this.writtenBy(node).length > 0
-  }
-
-  /** Whether an operator, or one downstream of it in its task, is sensitive to order. */
+  /** Whether the results of an operator, or of one after it in its task, depend on the order. */
   readonly needsOrder: (node: Node) => boolean = memoized((node) => {
-    if (this.isOrderSensitive(node)) return true
+    if (isStateful(node) || this.writtenBy(node).length > 0) return true
     return this.takers(node).some((taker) => this.needsOrder(taker.node))
   })
 
   #addWriter(node: Node, topic: string): void {
     this.writers.set(topic, [...(this.writers.get(topic) ?? []), node])
   }
+}
+
+export const isStateful = ({ store, reads = [] }: Node) => store !== undefined || reads.length > 0
+
+/** Returns the topics of other programs that some of the nodes read. */
+export function externalTopicsOf(nodes: Iterable<Node>): string[] {
+  const topics = [...nodes].flatMap(({ source }) =>
+    source?.isOwn === false ? source.topic.name : [],
+  )
+  return [...new Set(topics)]
 }
 
 /** Whether the program declares that an operator writes to a topic. */
@@ -150,6 +178,5 @@ export function tablesOf({ reads = [] }: Node): Node[] {
 
 /** Returns the dead-letter topic that a node inherits from the nearest source that has one. */
 export function deadLetterOf(flow: Dataflow, node: Node): string | undefined {
-  const feeding = (one: Node) => (one.source?.isOwn === false ? [] : flow.feeding(one))
-  return [...reachable([node], feeding)].find(({ source }) => source?.dead)?.source?.dead
+  return [...reachable([node], flow.feedingWithin)].find(({ source }) => source?.dead)?.source?.dead
 }

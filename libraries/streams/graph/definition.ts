@@ -2,8 +2,8 @@
 
 import type { Reader } from '../../client/keep-alive/activity.ts'
 import type { Store } from '../stores/store.ts'
-import { isDeclared } from './dataflow.ts'
-import { type Node, type Part, type Source, topicsOf } from './graph.ts'
+import { type Dataflow, isDeclared } from './dataflow.ts'
+import { type Part, type Source, topicsOf } from './graph.ts'
 import type { ValueGuard } from './value-guard.ts'
 
 export interface Definition {
@@ -11,6 +11,7 @@ export interface Definition {
   readonly name: string
   /** The operators, grouped into sub-topologies. */
   readonly parts: readonly Part[]
+  readonly flow: Dataflow
   /** The global tables, whose topics every instance reads outside the group. */
   readonly globals: readonly Store[]
   /** The guard of each aggregation, by store name. */
@@ -21,20 +22,11 @@ export interface Definition {
   readonly consent?: { spent: readonly string[]; readonly used: Set<string> }
 }
 
-export function hasState({ parts }: Definition): boolean {
-  return parts.some(({ stores }) => stores.length > 0)
-}
-
-/** Returns the nodes that read a topic. */
-export function sourcesOf({ parts }: Definition, topic: string): Node[] {
-  return parts.flatMap(({ sources }) =>
-    sources.filter(({ source }) => source!.topic.name === topic),
-  )
-}
+export const hasState = ({ flow }: Definition): boolean => flow.stores.length > 0
 
 /** Whether state or a repartition topic must have as many partitions as a topic. */
-export function isPinned({ parts }: Definition, topic: string): boolean {
-  const part = parts.find((one) => topicsOf(one).includes(topic))!
+export function isPinned({ flow }: Definition, topic: string): boolean {
+  const part = flow.partOf(flow.sourcesOf(topic)[0]!)
   return part.stores.length > 0 || part.sources.some(({ source }) => source!.isOwn)
 }
 
@@ -43,12 +35,10 @@ export function isPinned({ parts }: Definition, topic: string): boolean {
  * other operators depend on its rows, because compaction removes those that they have last seen. It
  * also does if the application writes the topic, whose records then take effect in another order.
  */
-export function needsChangelog({ parts }: Definition, store: Store): boolean {
-  return parts.some(({ nodes }) => {
-    return nodes.some((one) => {
-      const used = [...one.inputs.map(({ node }) => node), ...(one.reads ?? [])]
-      return used.some((node) => node.store === store) || isDeclared(one, store.changelog)
-    })
+export function needsChangelog({ flow }: Definition, store: Store): boolean {
+  return flow.nodes.some((one) => {
+    const used = [...one.inputs.map(({ node }) => node), ...(one.reads ?? [])]
+    return used.some((node) => node.store === store) || isDeclared(one, store.changelog)
   })
 }
 
@@ -58,12 +48,8 @@ export function inputsOf({ parts }: Definition): string[] {
 }
 
 /** Returns where the application begins in an input topic for which it has no offsets. */
-export function startAtOf({ parts }: Definition, topic: string): NonNullable<Source['startAt']> {
-  const sources = parts.flatMap((part) => part.sources.map(({ source }) => source!))
-  return (
-    sources.find((one) => one.topic.name === topic && one.startAt !== undefined)?.startAt ??
-    'earliest'
-  )
+export function startAtOf({ flow }: Definition, topic: string): NonNullable<Source['startAt']> {
+  return flow.sourcesOf(topic).flatMap(({ source }) => source!.startAt ?? [])[0] ?? 'earliest'
 }
 
 /** Returns the name of a store's changelog topic, following the Kafka Streams convention. */

@@ -33,7 +33,7 @@ function titleOf({ kind, name, source, store }: Node): string {
   return `${kind}${name === undefined ? '' : ` ${name}`}${topic}${kept}`
 }
 
-function mermaidOf({ globals, parts }: Definition): string {
+function mermaidOf({ globals, flow: { nodes } }: Definition): string {
   const topics = new Map<string, string>()
   const boxes: string[] = []
   const arrows: string[] = []
@@ -41,19 +41,15 @@ function mermaidOf({ globals, parts }: Definition): string {
   const arrow = (from: string, to: string, label = '') => {
     arrows.push(`  ${from} -->${label === '' ? '' : `|${JSON.stringify(label)}|`} ${to}`)
   }
-  const topicBox = (name: string) => {
-    const known = topics.get(name)
-    if (known !== undefined) return known
-    const id = `t${topics.size}`
-    topics.set(name, id)
-    boxes.push(`  ${id}[(${JSON.stringify(name)})]`)
-    return id
-  }
+  const topicBox = (name: string) =>
+    topics.getOrInsertComputed(name, () => {
+      boxes.push(`  t${topics.size}[(${JSON.stringify(name)})]`)
+      return `t${topics.size}`
+    })
   globals.forEach(({ name, changelog }, at) => {
     box(`g${at}`, `global table ${name}`)
     arrow(topicBox(changelog), `g${at}`)
   })
-  const nodes = parts.flatMap((part) => part.nodes)
   const idOf = (node: Node): string => {
     if (node.sink !== undefined) return topicBox(node.sink.topic)
     if (node.source !== undefined && node.store === undefined)

@@ -1,7 +1,7 @@
 /** The partitioners that a source can declare. The topics of a sub-topology share one. */
 import { UserError } from '../../../base/errors.ts'
 import { PARTITIONERS } from '../../client/partitioner.ts'
-import { reachable } from './dataflow.ts'
+import { isStateful, reachable, upstreamOf } from './dataflow.ts'
 import type { Node, Part, Source } from './graph.ts'
 
 export type PartitionerName = Exclude<Source['partitioner'], 'any' | undefined>
@@ -17,13 +17,10 @@ export function placedTopicsOf({ sources, stores }: Part): string[] {
   return [...inputs, ...stores.map(({ store }) => store!.changelog)]
 }
 
-const isStateful = ({ store, reads = [] }: Node) => store !== undefined || reads.length > 0
-
 /** Returns the sources whose records reach state without being repartitioned. */
 export function statefulSourcesOf({ nodes, sources }: Part): Node[] {
-  const stateful = nodes.filter(isStateful)
-  const upstream = reachable(stateful, ({ inputs }) => inputs.map(({ node }) => node))
-  return sources.filter((node) => upstream.has(node))
+  const upstream = upstreamOf(nodes.filter(isStateful))
+  return sources.filter((node) => upstream.includes(node))
 }
 
 /** Returns the sources whose keys must meet records that the application has repartitioned. */

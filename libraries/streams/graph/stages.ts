@@ -24,8 +24,7 @@ export function isUnordered({ source, store }: Node): boolean {
 
 export function stagesOf(flow: Dataflow): (node: Node) => Stage {
   // The changes of such a table are sorted by their time on their way to the next lane.
-  const declared = new Dataflow(flow.parts)
-  const isSorted = (from: Node, to: Node) => isUnordered(from) && declared.needsOrder(to)
+  const isSorted = (from: Node, to: Node) => isUnordered(from) && flow.needsOrder(to)
   // The number of lanes that must follow an operator.
   const heightOf: (node: Node) => number = memoized((node) => {
     const readers = flow.nodes.filter((one) => tablesOf(one).includes(node))

@@ -44,8 +44,7 @@ export function internalTopicsOf({ name, parts }: Definition, isChosen = (_: Sto
 
 /** Returns the internal topics that can carry the rows of a table as they were written. */
 export function rowTopicsOf(app: Definition): string[] {
-  const stores = app.parts.flatMap((part) => part.stores)
-  if (!stores.some(({ store }) => isRowCodec(store!.value))) return []
+  if (!app.flow.stores.some(({ value }) => isRowCodec(value))) return []
   return internalTopicsOf(app, ({ name, value, handler }) => {
     return isRowCodec(value) || (!app.guards.has(name) && handler === undefined)
   })

@@ -27,11 +27,8 @@ export const wholeRows: Step = {
 
 async function replaceRows(migration: Migration, table: Store): Promise<void> {
   const { access, app } = migration
-  const nodes = app.parts.flatMap((part) => part.nodes)
-  const { time } = nodes.find((node) => node.store === table)!.source!
-  const followers = nodes.filter(({ follows, inputs }) => {
-    return follows !== undefined && inputs.some((edge) => edge.node.store === table)
-  })
+  const { time } = app.flow.nodes.find((node) => node.store === table)!.source!
+  const followers = app.flow.followersOf(table)
   const rows = await migration.open({ name: table.name, changelog: access.backupOf(table)! })
   const inTopic = await migration.readTopic(table)
   let isLogged = false

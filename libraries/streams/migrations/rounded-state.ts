@@ -33,8 +33,7 @@ export async function checkRounded(
   position: Position,
   stores: Stores,
 ): Promise<{ readonly position: Position; readonly stores: Stores }> {
-  const topics = app.parts.flatMap(({ sources }) => sources.map(({ source }) => source!))
-  const readsJson = topics.some(({ isOwn, topic: { key, value } }) => {
+  const readsJson = app.flow.sources.some(({ isOwn, topic: { key, value } }) => {
     return !isOwn && (key?.name === 'json' || value.name === 'json')
   })
   if (!readsJson || stores.size === 0) return { position, stores }
@@ -53,9 +52,7 @@ async function scan(access: StoreAccess, app: Definition, position: Position, st
     const { committed, seed } = stores.get(store.name)!
     // Such a table has been read from its topic again.
     if (store.isCopy && (seed !== undefined || access.backupOf(store) === undefined)) continue
-    const hasOwnKeys = app.parts.some((part) => {
-      return part.stores.includes(node) && part.sources.some(({ source }) => source!.isOwn)
-    })
+    const hasOwnKeys = app.flow.partOf(node).sources.some(({ source }) => source!.isOwn)
     // A handler has kept the keys of its topic exact, and so has any codec but JSON.
     const mayRound = hasOwnKeys || (store.key.name === 'json' && store.handler === undefined)
     const keys = new Evidence()

@@ -1,6 +1,6 @@
 /** What the checks of offsets and topics need to know about a program. */
 import { CHECKPOINTS, isRepartitionTopic, isTable } from '../../client/admin/stream-topics.ts'
-import { type Definition, inputsOf, sourcesOf } from '../graph/definition.ts'
+import { type Definition, inputsOf } from '../graph/definition.ts'
 import type { Topology } from './topology.ts'
 
 /** How a topic is read. A 'shared table' also has a handler. */
@@ -18,14 +18,13 @@ export const isStream = (use: Use | undefined): boolean =>
 
 export function outlineOf(app: Definition): Outline {
   const useOf = (topic: string): Use => {
-    const sources = sourcesOf(app, topic)
+    const sources = app.flow.sourcesOf(topic)
     if (sources[0]!.source!.isOwn) return 'repartition'
     if (sources.every(({ store }) => store === undefined)) return 'stream'
     return sources.length === 1 ? 'table' : 'shared table'
   }
   const inputs = new Map(inputsOf(app).map((topic) => [topic, useOf(topic)]))
-  const stores = app.parts.flatMap((part) => part.stores.map(({ store }) => store!))
-  return { name: app.name, inputs, stores }
+  return { name: app.name, inputs, stores: app.flow.stores }
 }
 
 /** Outlines the last version that has started. It lacks the inputs that feed no state. */

@@ -20,11 +20,10 @@ import type { Checkpoints } from './checkpoints.ts'
 import { entriesOf, factsOf } from './facts.ts'
 import { isStream, type Outline, outlineOf } from './outline.ts'
 import {
-  addedFollowersOf,
+  followerIn,
   HANDOVER_KEY,
   idKeyOf,
   missedChanges,
-  newNamesOf,
   type OperatorState,
   stateTopicsOf,
   TOPOLOGY_KEY,
@@ -121,7 +120,9 @@ export class StoredTopology {
       ...this.#startsOf(stored, positions),
       ...(hasState(app) && { [CHECKPOINTS]: CHECKPOINT_STORE }),
     }
-    this.#followers = addedFollowersOf(app, next)
+    this.#followers = app.flow.nodes.flatMap((node) =>
+      followerIn(next, node)?.addedCount ? node.follows!.name : [],
+    )
     if (changedOperators(stored, next, positions).length > 0)
       await this.#write([[HANDOVER_KEY, handoverNoteOf(next)]])
     // Once its topics exist, nothing else tells that an operator is new.
@@ -130,7 +131,9 @@ export class StoredTopology {
     })
     if (added.length === 0) return
     const exists = (topic: string) => !hasRun || facts.topicIds.has(topic)
-    const unknown = Object.entries(next).filter(([name]) => newNamesOf(app, exists).includes(name))
+    const unknown = app.flow.stores
+      .filter(({ isCopy, changelog }) => !isCopy && !exists(changelog))
+      .map(({ name }) => [name, next[name]!])
     const topology = { ...stored, ...Object.fromEntries([...unknown, ...added]) }
     // A topic that has yet to be created must not be taken for one that was deleted.
     const keys = stateTopicsOf(app).flatMap((topic) => (exists(topic) ? [] : idKeyOf(topic)))
@@ -185,7 +188,9 @@ export class StoredTopology {
   startOf({ topic, partition }: TopicPartition): ReturnType<typeof startAtOf> {
     const startAt = startAtOf(this.#app, topic)
     const isAdded = partition >= (this.topology[startIdOf(topic)]?.partitionCount ?? Infinity)
-    return startAt === 'latest' && isAdded ? 'earliest' : startAt
+    return this.wasAdded({ topic, partition }) || (startAt === 'latest' && isAdded)
+      ? 'earliest'
+      : startAt
   }
 
   /** Returns a position as this program commits it. */
@@ -208,12 +213,9 @@ export class StoredTopology {
   /** Throws UserError if a release with other state has started while this process was cut off. */
   async checkCurrent(assigned: readonly TopicPartition[]): Promise<void> {
     if (!this.#isConfirmed || assigned.length === 0) return
-    await this.refresh()
+    const last: Topology = JSON.parse((await this.refresh()).get(TOPOLOGY_KEY) ?? '{}')
     const inputs = inputsOf(this.#app).map((topic) => ({ topic }))
-    const [own, last] = [
-      this.topology,
-      JSON.parse(this.#stored.get(TOPOLOGY_KEY) ?? '{}') as Topology,
-    ]
+    const own = this.topology
     const changed = [...changedOperators(own, last, inputs), ...changedOperators(last, own, inputs)]
     if (changed.length === 0) return
     throw conflict(
@@ -236,10 +238,10 @@ export class StoredTopology {
       const id = this.#cluster.known(topic)?.id ?? ZERO_UUID
       if (id !== ZERO_UUID) this.#notes.set(idKeyOf(topic), id)
     }
-    const nodes = app.parts.flatMap((part) => part.nodes)
     for (const [topic, use] of this.#outline.inputs) {
       if (use === 'repartition') continue
-      if (nodes.some((node) => isDeclared(node, topic))) this.#notes.set(writesKeyOf(topic), '')
+      if (app.flow.nodes.some((node) => isDeclared(node, topic)))
+        this.#notes.set(writesKeyOf(topic), '')
       else if (!this.#stored.has(writesKeyOf(topic))) this.#unwritten.add(topic)
     }
     if (this.noteOf(HANDOVER_KEY)) this.#notes.set(HANDOVER_KEY, '')
@@ -267,19 +269,16 @@ export class StoredTopology {
     if (this.#isConfirmed) await this.#writeNotes()
   }
 
-  async refresh(): Promise<void> {
-    this.#stored = await this.read()
+  /** Returns the committed records of the topic, by key. */
+  async refresh(): Promise<ReadonlyMap<string, string>> {
+    this.#stored = await entriesOf(this.#cluster, this.#topic)
+    return this.#stored
   }
 
   async #writeNotes(): Promise<void> {
     const notes = [...this.#notes]
     await this.#write(notes)
     for (const [key] of notes) this.#notes.delete(key)
-  }
-
-  /** Returns the committed records of the topic, by key. */
-  read(): Promise<Map<string, string>> {
-    return entriesOf(this.#cluster, this.#topic)
   }
 
   async #prepareTopic(): Promise<void> {

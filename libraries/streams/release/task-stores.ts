@@ -169,11 +169,9 @@ export function storesWith({ parts }: Definition, topic: string): Node[] {
 /** Returns the functions whose samples are noted with a topic. Those for keys matter most. */
 export function probesOf(app: Definition, topic: string) {
   const tables = storesWith(app, topic)
-  const all = app.parts.flatMap(({ nodes }) => {
-    return nodes.flatMap(({ inputs: [input], probes = [] }) => {
-      if (input === undefined || !tables.includes(input.node)) return []
-      return probes.map((probe) => ({ table: input.node.store!, probe }))
-    })
+  const all = app.flow.nodes.flatMap(({ inputs: [input], probes = [] }) => {
+    if (input === undefined || !tables.includes(input.node)) return []
+    return probes.map((probe) => ({ table: input.node.store!, probe }))
   })
   const rankOf = ({ isKey, operator }: Probe) => (isKey ? 0 : operator === undefined ? 1 : 2)
   return all.sort((a, b) => rankOf(a.probe) - rankOf(b.probe)).slice(0, SAMPLES_MAX)
@@ -202,12 +200,10 @@ async function backfillOf(
   committed: CommittedStore,
   partition: number,
 ): Promise<Backfill | undefined> {
-  const added = app.parts.flatMap(({ nodes }) => {
-    return nodes.flatMap((node) => {
-      const state = followerIn(access.topology, node)
-      if (!state?.addedCount || !node.inputs.some((edge) => edge.node.store === store)) return []
-      return [{ node, key: builtKeyOf(`${node.follows!.name} ${store.name}`, state, partition) }]
-    })
+  const added = app.flow.followersOf(store).flatMap((node) => {
+    const state = followerIn(access.topology, node)
+    if (!state?.addedCount) return []
+    return { node, key: builtKeyOf(`${node.follows!.name} ${store.name}`, state, partition) }
   })
   if (added.length === 0) return undefined
   const built = await access.topologyKeys()
@@ -217,9 +213,7 @@ async function backfillOf(
     return built.has(key) ? [] : [{ node, note: { topic: topologyTopicOf(app.name), record } }]
   })
   if (takers.length === 0) return undefined
-  const rows: Backfill['rows'] = []
-  for await (const entry of committed.entries()) rows.push(entry)
-  return { rows, takers }
+  return { rows: await Array.fromAsync(committed.entries()), takers }
 }
 
 /** Restores a table as of its committed position, from its changelog or else from its topic. */
@@ -300,10 +294,9 @@ async function loadWithStaleRows(
  */
 function rejectLostRows(access: StoreAccess, app: Definition, store: Store, position: Position) {
   const { topic, partition } = position
-  for (const node of app.parts.flatMap(({ nodes }) => nodes)) {
-    if (node.follows === undefined || followerIn(access.topology, node)?.addedCount) continue
-    if (!node.inputs.some((edge) => edge.node.store === store)) continue
-    const { name } = node.follows
+  for (const node of app.flow.followersOf(store)) {
+    if (followerIn(access.topology, node)?.addedCount) continue
+    const { name } = node.follows!
     const text =
       `table ${store.name} has neither local state nor a changelog for ${topic}-${partition}, ` +
       `and compaction may have removed rows that ${name} has yet to retract; give it and ` +

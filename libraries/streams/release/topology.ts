@@ -7,7 +7,7 @@ import { isRepartitionTopic } from '../../client/admin/stream-topics.ts'
 import { isExact } from '../../client/topics/own-key.ts'
 import { operatorOf, type Reason } from '../doubts.ts'
 import { ROW_CHANGES } from '../flow/tables/table.ts'
-import { Dataflow, reachable } from '../graph/dataflow.ts'
+import { Dataflow, externalTopicsOf, reachable, upstreamOf } from '../graph/dataflow.ts'
 import { changelogOf, type Definition, inputsOf } from '../graph/definition.ts'
 import type { HeldWork, Node } from '../graph/graph.ts'
 import { declaredIn } from '../graph/partitioners.ts'
@@ -55,20 +55,12 @@ export function builtKeyOf(name: string, { addedCount }: OperatorState, partitio
 }
 
 /** Returns the topics by which `compareTopology` tells whether an operator is new. */
-export function stateTopicsOf({ parts }: Definition): string[] {
-  return parts.flatMap(({ nodes }) => nodes.flatMap((node) => topicOf(node) ?? []))
-}
-
-/** Returns the stores whose changelogs do not exist yet. */
-export function newNamesOf({ parts }: Definition, exists: Comparison['exists']): string[] {
-  const stores = parts.flatMap((part) => part.stores.map(({ store }) => store!))
-  return stores.flatMap(({ name, isCopy, changelog }) =>
-    isCopy || exists(changelog) ? [] : [name],
-  )
+export function stateTopicsOf({ flow }: Definition): string[] {
+  return flow.nodes.flatMap((node) => topicOf(node) ?? [])
 }
 
 function topicOf({ follows, store }: Node): string | undefined {
-  return follows?.topic ?? (store?.isGlobal === true ? undefined : store?.changelog)
+  return follows?.topic ?? store?.changelog
 }
 
 export interface Comparison {
@@ -82,11 +74,11 @@ export interface Comparison {
 /** Returns the description to store, and the reasons why the state may not fit the program. */
 export function compareTopology(app: Definition, comparison: Comparison) {
   const { stored, exists } = comparison
-  const flow = new Dataflow(app.parts)
+  const { flow } = app
   const next: Record<string, OperatorState> = {}
   const reasons: Reason[] = []
   const tables = flow.nodes.flatMap((node) => node.lookedUp ?? [])
-  const lookedUp = reachable(tables, (one) => feedingOf(flow, one))
+  const lookedUp = reachable(tables, flow.feedingWithin)
   for (const [name, one] of Object.entries(stored)) {
     const isUnread = one.sources?.every((topic) => !inputsOf(app).includes(topic)) === true
     next[name] = { ...one, isRemoved: true, isUpToDate: isUnread && !hasMissed(one) }
@@ -97,12 +89,12 @@ export function compareTopology(app: Definition, comparison: Comparison) {
     const name = node.follows?.name ?? node.store!.name
     // A foreign-key join follows its table in one node, and keeps its result in another.
     const id = node.store === undefined ? inputIdOf(name) : name
-    const upstream = reachable([node], (one) => feedingOf(flow, one))
+    const upstream = reachable([node], flow.feedingWithin)
     const isAny = declaredIn(flow.partOf(node)) === 'any'
     const own = {
       form: describeForm(node),
-      keys: keysOf(flow, node),
-      sources: sourcesIn(upstream),
+      keys: keysOf(node),
+      sources: externalTopicsOf(upstream),
       ...(node.store && { hasExactKeys: isExact(node.store.key) }),
       ...(isAny && ({ hasAnyPlacement: true } as const)),
     }
@@ -142,12 +134,6 @@ export function followerIn(
   return follows && topology[store === undefined ? inputIdOf(follows.name) : follows.name]
 }
 
-/** Returns the names of the program's operators that were added to a table with rows. */
-export function addedFollowersOf({ parts }: Definition, topology: Topology): string[] {
-  const nodes = parts.flatMap((part) => part.nodes)
-  return nodes.flatMap((node) => (followerIn(topology, node)?.addedCount ? node.follows!.name : []))
-}
-
 export function missedChanges(name: string, when: string): Reason {
   const text =
     `${name} has missed the changes of its table ${when}; ` +
@@ -157,18 +143,6 @@ export function missedChanges(name: string, when: string): Reason {
 
 const hasMissed = ({ isRemoved, isUpToDate }: OperatorState): boolean =>
   isRemoved === true && isUpToDate !== true
-
-/** Returns the operators that feed a node. An input topic has none, whoever writes it. */
-export const feedingOf = (flow: Dataflow, node: Node): Node[] =>
-  node.source?.isOwn === false ? [] : flow.feeding(node)
-
-function sourcesIn(nodes: Iterable<Node>): string[] {
-  return [
-    ...new Set(
-      [...nodes].flatMap(({ source }) => (source?.isOwn === false ? source.topic.name : [])),
-    ),
-  ]
-}
 
 /** Returns the topics of the tables whose rows reach some operators by a lookup or as updates. */
 function historyOf(flow: Dataflow, nodes: Iterable<Node>): string[] {
@@ -233,9 +207,9 @@ function missedRecords(app: string, flow: Dataflow, added: Node, comparison: Com
   if (store === undefined || (source ?? follows ?? holdsWork) !== undefined) return []
   const upstream = reachable([added], (node) => {
     const isBuilt = node.kind === 'subscriptions' || (node.follows && !exists(node.follows.topic))
-    return isBuilt ? [] : feedingOf(flow, node)
+    return isBuilt ? [] : flow.feedingWithin(node)
   })
-  const topics = sourcesIn(upstream).filter((topic) => {
+  const topics = externalTopicsOf(upstream).filter((topic) => {
     return positions.some((position) => position.topic === topic && position.offset > 0)
   })
   if (topics.length === 0) return []
@@ -253,11 +227,9 @@ function oddFollowers(
   stored: Topology,
 ): Reason[] {
   if (groups.kind !== 'groupBy') return []
-  const downstream = reachable([groups], (node) => {
-    if (node.kind === 'aggregate') return []
-    const readers = flow.writtenBy(node).flatMap((topic) => flow.sourcesOf(topic))
-    return [...flow.takers(node).map((taker) => taker.node), ...readers]
-  })
+  const downstream = reachable([groups], (node) =>
+    node.kind === 'aggregate' ? [] : flow.fedBy(node),
+  )
   const sums = [...downstream].filter(({ kind }) => kind === 'aggregate')
   // Another process of the same release may still be creating the topics.
   const isCurrent = (one: OperatorState | undefined) => one !== undefined && !one.isRemoved
@@ -297,8 +269,7 @@ function describeForm({ store, inputs }: Node): string {
   ].join('')
 }
 
-function keysOf(flow: Dataflow, node: Node): string {
-  const upstream = reachable([node], ({ inputs }) => inputs.map((edge) => edge.node))
-  const topics = flow.partOf(node).sources.filter((one) => upstream.has(one))
-  return [...new Set(topics.map(({ source }) => source!.topic.name))].sort().join(', ')
+function keysOf(node: Node): string {
+  const topics = upstreamOf([node]).flatMap(({ source }) => source?.topic.name ?? [])
+  return [...new Set(topics)].sort().join(', ')
 }

@@ -9,7 +9,7 @@ import { CHECKPOINTS, isRepartitionTopic, isTable } from '../../client/admin/str
 import type { Truncation } from '../../client/fetcher.ts'
 import { type Reason, unaccepted } from '../doubts.ts'
 import { lostTopic, outOfRange } from '../error-messages.ts'
-import { Dataflow, originOf, reachable } from '../graph/dataflow.ts'
+import { externalTopicsOf, originOf, reachable } from '../graph/dataflow.ts'
 import { changelogOf, type Definition } from '../graph/definition.ts'
 import type { Node } from '../graph/graph.ts'
 import type { GroupPosition } from '../predecessors.ts'
@@ -19,7 +19,6 @@ import { type PartitionFacts, resumeAt } from './checkpoints.ts'
 import { isStream, type Outline } from './outline.ts'
 import {
   compareTopology,
-  feedingOf,
   HANDOVER_KEY,
   idKeyOf,
   inputIdOf,
@@ -158,18 +157,15 @@ function lostTopicsOf({ outline, stored, positions, hasRun, notes, topicIds }: F
 }
 
 /** Returns the topics whose records reach an output topic without state, and without tombstones. */
-export function copiesOf({ parts }: Definition): (readonly [from: string, to: string])[] {
-  const flow = new Dataflow(parts)
+export function copiesOf({ flow }: Definition): (readonly [from: string, to: string])[] {
   const before = (nodes: readonly Node[]) => [
-    ...reachable(nodes, (one) => (one.store || one.kind === 'each' ? [] : feedingOf(flow, one))),
+    ...reachable(nodes, (one) => (one.store || one.kind === 'each' ? [] : flow.feedingWithin(one))),
   ]
   return flow.nodes.flatMap((node) => {
     if (node.sink?.isOwn !== false) return []
     const dropping = before([node]).filter(({ kind, lookedUp }) => kind === 'stream' || lookedUp)
-    const sources = before(dropping)
-      .flatMap((one) => originOf(one).source ?? [])
-      .filter(({ isOwn }) => !isOwn)
-    return sources.map(({ topic }) => [topic.name, node.sink!.topic] as const)
+    const topics = externalTopicsOf(before(dropping).map(originOf))
+    return topics.map((topic) => [topic, node.sink!.topic] as const)
   })
 }
 

@@ -10,13 +10,14 @@ import type { Holder } from '../../client/group/membership.ts'
 import { lostTopic } from '../error-messages.ts'
 import { DRAIN_MS_MAX } from '../flow/calls/lanes.ts'
 import { expireCopy } from '../flow/windows/windowed-state.ts'
-import { hasState, inputsOf, sourcesOf } from '../graph/definition.ts'
+import { hasState, inputsOf } from '../graph/definition.ts'
+import { topicsOf } from '../graph/graph.ts'
 import { internalTopicsOf } from '../graph/topics.ts'
 import { migrate } from '../migrations/migrate.ts'
 import { checkRounded } from '../migrations/rounded-state.ts'
 import { progressIn } from '../offset-metadata.ts'
 import { keyOf, type Output, type Position, type TopicPartition } from '../partition.ts'
-import { committersOf } from '../predecessors.ts'
+import { committedPositions } from '../predecessors.ts'
 import { type Found, recreatedInput } from '../release/checkpoints.ts'
 import { loadStores, type StoreAccess } from '../release/task-stores.ts'
 import { type Changelog, isEmpty, TopicChangelog } from '../state/changelog.ts'
@@ -143,9 +144,7 @@ export class Assignment implements Holder, CommitListener {
     const isUnread =
       this.#recreated.has(keyOf(found)) || (topology.wasAdded(found) && checkpoints.isUnread(found))
     const { offset, metadata } = isUnread ? { offset: 0, metadata: '' } : found
-    const isAdded = topics.isAdded({ topic, partition })
-    const startAt = isAdded ? 'earliest' : topology.startOf({ topic, partition })
-    const from = offset ?? (await this.fetcher.startOf({ topic, partition }, startAt))
+    const from = offset ?? (await this.fetcher.startOf(found, topology.startOf(found)))
     const position = { topic, partition, offset: from, ...progressIn(metadata) }
     const { facts } = topics
     const access: StoreAccess = {
@@ -155,7 +154,7 @@ export class Assignment implements Holder, CommitListener {
       topology: topology.topology,
       log: options.log,
       waiter: tasks.waiter,
-      topologyKeys: () => topology.read(),
+      topologyKeys: () => topology.refresh(),
       onBuilt: (name) => topology.checkFollowed(name, position),
       isCompacted: (name) => facts.isCompacted(name),
       mayLackTombstones: (source, at) => this.#mayLackTombstones(source, at),
@@ -278,7 +277,7 @@ export class Assignment implements Holder, CommitListener {
     const { app } = this.#run
     for (const topic of this.#topicIds.takeRecreated()) {
       const isInternal = internalTopicsOf(app).includes(topic)
-      if (isInternal || sourcesOf(app, topic).some(({ store }) => store === undefined)) {
+      if (isInternal || app.flow.sourcesOf(topic).some(({ store }) => store === undefined)) {
         this.lose()
         throw new StateError((isInternal ? lostTopic : recreatedInput)(app.name, topic).text)
       }
@@ -291,13 +290,16 @@ export class Assignment implements Holder, CommitListener {
 
   #changelog(source: StoreSource, partition: number): Promise<Changelog> {
     const { app, cluster } = this.#run
-    const place = { store: source.name, partition }
-    const isOwned = app.parts.some(({ stores }) =>
-      stores.some(({ store }) => store!.name === source.name),
-    )
+    const owner = app.flow.nodes.find(({ store }) => store?.name === source.name)
     return TopicChangelog.open(cluster, source, partition, async () => {
       // A query must not end the transaction of the store's owner, so its copy waits for that.
-      if (isOwned) await this.membership.fence.onHeldUp(await committersOf(cluster, app, place))
+      if (owner === undefined) return
+      const inputs = topicsOf(app.flow.partOf(owner))
+      const positions = await committedPositions(cluster, app)
+      const own = positions.filter(
+        (one) => one.partition === partition && inputs.includes(one.topic),
+      )
+      await this.membership.fence.onHeldUp(own.map(({ metadata }) => metadata))
     })
   }
 

@@ -113,12 +113,9 @@ export class AtLeastOnce implements Committer {
   readonly #changelogs: readonly string[]
   readonly #timerChangelogs: ReadonlySet<string>
 
-  constructor({ cluster, app: { name, parts }, checkpoints }: RunContext, member: GroupMember) {
-    const stores = parts.flatMap((part) => part.stores.map(({ store }) => store!))
-    this.#changelogs = stores.map((one) => changelogOf(name, one.name)).reverse()
-    const timers = parts.flatMap((part) =>
-      part.stores.filter(({ kind, pending }) => kind === 'timers' || pending !== undefined),
-    )
+  constructor({ cluster, app: { name, flow }, checkpoints }: RunContext, member: GroupMember) {
+    this.#changelogs = flow.stores.map((one) => changelogOf(name, one.name)).reverse()
+    const timers = flow.nodes.filter(({ kind, pending }) => kind === 'timers' || pending)
     this.#timerChangelogs = new Set(timers.map(({ store }) => store!.changelog))
     this.#producer = new Producer(cluster, { deliveryTimeoutMs: DELIVERY_TIMEOUT_MS })
     this.#member = member

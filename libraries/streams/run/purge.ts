@@ -36,8 +36,7 @@ export class Purge {
   #isPurgingChangelog = false
 
   constructor(run: RunContext) {
-    const sources = run.app.parts.flatMap((part) => part.sources.map(({ source }) => source!))
-    const stores = run.app.parts.flatMap((part) => part.stores.map(({ store }) => store!))
+    const { sources, stores } = run.app.flow
     this.#run = run
     this.#windowed = stores.filter(({ retentionMs }) => retentionMs !== undefined)
     this.#logOnce = new Warnings(run.options.log).warnOnce

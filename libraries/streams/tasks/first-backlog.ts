@@ -6,7 +6,7 @@
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import { UserError } from '../../../base/errors.ts'
 import { durationText } from '../../../base/units.ts'
-import { memoized, reachable, tablesOf } from '../graph/dataflow.ts'
+import { memoized, tablesOf, upstreamOf } from '../graph/dataflow.ts'
 import type { Definition } from '../graph/definition.ts'
 import type { LoadedStore, Node, Row } from '../graph/graph.ts'
 import type { Position } from '../partition.ts'
@@ -21,18 +21,17 @@ const [ROW, TOMBSTONE] = ['r', 't']
 
 /** Returns the tables that a table's rows come from, if they leave their earlier rows open. */
 function undeclaredBefore(table: Node): Node[] {
-  const upstream = reachable([table], ({ inputs }) => inputs.map(({ node }) => node))
-  return [...upstream].filter(({ source, store }) => {
+  return upstreamOf([table]).filter(({ source, store }) => {
     return store !== undefined && source && (source.time ?? source.isBackdated) === undefined
   })
 }
 
 /** Whether a table needs `LoadedStore.lastKeys` when it is opened at a position. */
-export function needsLastKeys({ parts }: Definition, table: Node, position: Position): boolean {
+export function needsLastKeys({ flow }: Definition, table: Node, position: Position): boolean {
   // An empty partition has no time either, but its first commit has noted where it ended.
   const hasStarted = (position.timeMs ?? -1) !== -1 || position.gap?.[0] === 0
   if (hasStarted && position.isFirstBacklog !== true) return false
-  const lookups = parts.flatMap(({ nodes }) => nodes).filter(({ kind }) => /lookup$/i.test(kind))
+  const lookups = flow.nodes.filter(({ lookedUp }) => lookedUp !== undefined)
   return lookups.flatMap(tablesOf).flatMap(undeclaredBefore).includes(table)
 }
 

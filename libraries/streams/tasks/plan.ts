@@ -10,6 +10,8 @@ import { MAX_AHEAD_MS } from '../flow/source-options.ts'
 import {
   Dataflow,
   deadLetterOf,
+  externalTopicsOf,
+  isStateful,
   memoized,
   reachable,
   type Taker,
@@ -116,8 +118,8 @@ export interface KeyedTopic {
 
 const SAME_TIME: TimeMapping = (progressMs) => Number(progressMs)
 
-export function plansOf(parts: readonly Part[]): Plan[] {
-  const flow = new Dataflow(parts)
+export function plansOf(flow: Dataflow): Plan[] {
+  const { parts } = flow
   const stageOf = stagesOf(flow)
   const timeOf = timeMappingsOf(flow)
   const clocks = clocksOf(flow, timeOf)
@@ -286,11 +288,7 @@ function inputPlanner(
 
 /** Returns the lowest grace among the first timed operators. Timers and deadlines have none. */
 function graceMsOf(flow: Dataflow, sources: readonly Node[]): number {
-  const reached = reachable(sources, (node) => {
-    if (node.timing !== undefined) return []
-    const readers = flow.writtenBy(node).flatMap((topic) => flow.sourcesOf(topic))
-    return [...flow.takers(node).map((taker) => taker.node), ...readers]
-  })
+  const reached = reachable(sources, (node) => (node.timing ? [] : flow.fedBy(node)))
   const all = [...reached].flatMap(({ timing }) => (timing ? [timing.graceMs ?? 0] : []))
   return all.length === 0 ? 0 : Math.min(...all)
 }
@@ -313,7 +311,7 @@ function peersOf(flow: Dataflow, part: Part, all: readonly ClockPlan[]): string[
         clocks.map(({ node }) => node),
         (node) => flow.feeding(node),
       )
-  return [...nodes].flatMap(({ source }) => (source?.isOwn === false ? [source.topic.name] : []))
+  return externalTopicsOf(nodes)
 }
 
 function meetingTopicsOf({ nodes }: Part, { topic: own, isOwn }: Source): KeyedTopic[] | undefined {
@@ -329,7 +327,7 @@ function meetingTopicsOf({ nodes }: Part, { topic: own, isOwn }: Source): KeyedT
     return [...new Map(places.map((one) => [`${one.name} ${one.windowCount}`, one])).values()]
   })
   const found = nodes.flatMap((node) => {
-    if (node.store === undefined && (node.reads ?? []).length === 0) return []
+    if (!isStateful(node)) return []
     const places = [node, ...tablesOf(node)].flatMap(placesOf)
     const counts = places.flatMap((one) => (one.name === own.name ? [one.windowCount] : []))
     if (counts.length === 0) return []

@@ -127,11 +127,11 @@ export class Tasks {
     const { clock, log, topics } = deps
     this.#app = app
     this.#deps = deps
-    this.#plans = plansOf(app.parts)
+    this.#plans = plansOf(app.flow)
     this.waiter = new SchemaWaiter(log)
     this.activity = new Activity(allReadersOf(app))
     this.drops = new Drops(app.name, clock, log)
-    const policies = app.parts.flatMap(({ nodes }) => nodes.flatMap(({ calls }) => calls ?? []))
+    const policies = app.flow.nodes.flatMap(({ calls }) => calls ?? [])
     this.calls = new Calls(policies, { ...deps, activity: this.activity })
     this.queries = new Queries({
       waiter: this.waiter,
@@ -429,7 +429,7 @@ export class Tasks {
     if (this.#isClosed) return
     this.#ticker = this.#deps.clock.after(TICK_MS, () => {
       this.startTicking()
-      const hasReports = this.#plans[0]!.flow.writers.size > 0
+      const hasReports = this.#app.flow.writers.size > 0
       if (hasReports || this.hopsOfTime > 0) this.tick()
     })
   }

@@ -191,8 +191,7 @@ export class Driver<R = unknown> {
 
   /** Returns the current state of an `each` handler, by key. */
   store<S = unknown, K = string>(name: string): ReadonlyMap<K, S> {
-    const nodes = this.#app.parts.flatMap(({ stores }) => stores)
-    const stores = nodes.flatMap(({ kind, store }) => (kind === 'each' ? [store!] : []))
+    const stores = this.#app.flow.stores.filter(({ name, handler }) => name === handler)
     const store = stores.find((one) => one.name === name)
     if (store === undefined) {
       const names = stores.map((one) => one.name).join(', ')
@@ -312,9 +311,8 @@ export class Driver<R = unknown> {
 
   #makeTasks(): Tasks {
     const rowTopics = rowTopicsOf(this.#app)
-    const nodes = this.#app.parts.flatMap((part) => part.nodes)
-    const followsClock = nodes.some(
-      ({ source }) => (source?.idleMs ?? source?.quietMs) !== undefined,
+    const followsClock = this.#app.flow.sources.some(
+      (one) => (one.idleMs ?? one.quietMs) !== undefined,
     )
     const tasks = new Tasks(this.#app, {
       clock: this.#clock,

@@ -6,7 +6,7 @@ import { UserError } from '../../../base/errors.ts'
 import { commandOf } from '../../../base/shell-command.ts'
 import { topicSetting } from '../../client/admin/topic-setting.ts'
 import type { Cluster } from '../../client/cluster.ts'
-import { Dataflow, reachable } from '../graph/dataflow.ts'
+import { Dataflow, externalTopicsOf, reachable } from '../graph/dataflow.ts'
 import { changelogOf, type Definition } from '../graph/definition.ts'
 import type { Node } from '../graph/graph.ts'
 import { trySetting } from './internal-topic.ts'
@@ -26,13 +26,12 @@ function sourcesOf(flow: Dataflow, node: Node): string[] {
   const { pending } = node
   const owners = flow.nodes.filter(({ reads }) => node.kind === 'timers' && reads?.includes(node))
   const first = [pending?.table ?? pending?.edge?.node ?? node, ...owners]
-  const upstream = reachable(first, (one) => flow.dependencies(one))
-  return [...upstream].flatMap(({ source }) => (source?.isOwn === false ? [source.topic.name] : []))
+  return externalTopicsOf(reachable(first, (one) => flow.dependencies(one)))
 }
 
 /** Returns the deadline of each internal topic that has one. Throws KafkaError or ClientError. */
 export async function deadlinesOf(cluster: Cluster, app: Definition) {
-  const flow = new Dataflow(app.parts)
+  const { flow } = app
   const lagsMs = new Map<string, number>()
   const deadlines = new Map<string, Deadline>()
   for (const node of flow.nodes) {

@@ -1,6 +1,7 @@
 /** Finds the topics whose keys do not meet, because their partition counts differ. */
 import { ANY_ADVICE, KEY_BY_ADVICE } from '../../client/admin/stream-apps.ts'
 import type { Reason } from '../doubts.ts'
+import { externalTopicsOf } from '../graph/dataflow.ts'
 import { type Definition, needsChangelog } from '../graph/definition.ts'
 import { declaredIn } from '../graph/partitioners.ts'
 import { internalTopicsOf, partitionsOf } from '../graph/topics.ts'
@@ -15,7 +16,7 @@ export function mismatchedCounts(
   return app.parts.flatMap((part): Reason | [] => {
     const wanted = partitionsOf(app, part, (topic) => counts.get(topic))
     const isOdd = (topic: string) => (counts.get(topic) ?? wanted) !== wanted
-    const inputs = part.sources.flatMap(({ source }) => (source!.isOwn ? [] : source!.topic.name))
+    const inputs = externalTopicsOf(part.sources)
     const other = inputs.find(isOdd)
     if (other !== undefined) {
       const text =

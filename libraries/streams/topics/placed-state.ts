@@ -12,7 +12,7 @@ import { lookUpRanges } from '../../client/admin/offset-lookup.ts'
 import { remoteRequests } from '../../client/admin/requests.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import { recordsOfBlock } from '../flow/joins/join-blocks.ts'
-import { reachable } from '../graph/dataflow.ts'
+import { upstreamOf } from '../graph/dataflow.ts'
 import type { Definition } from '../graph/definition.ts'
 import type { Node, Part } from '../graph/graph.ts'
 import {
@@ -36,7 +36,7 @@ const MISPLACED_KEYS_MAX = 100_000
 export interface StoredNotes {
   noteOf(key: string): string | undefined
   note(key: string, value: string): Promise<void>
-  refresh(): Promise<void>
+  refresh(): Promise<unknown>
 }
 
 export interface PlacementDeps {
@@ -129,8 +129,7 @@ function boundStoresOf(part: Part): Node[] {
     if (!(isPlaced || hasKeyPrefix) || 'inner' in key) return false
     if (declared === undefined) return true
     if (declared !== 'any') return node.source?.dead === undefined
-    const upstream = reachable([node], ({ inputs }) => inputs.map((edge) => edge.node))
-    return [...upstream].some((one) => meeting.has(one))
+    return upstreamOf([node]).some((one) => meeting.has(one))
   })
 }
 

@@ -4,7 +4,8 @@ import { topicExists } from '../../client/admin/setup.ts'
 import { topicSetting } from '../../client/admin/topic-setting.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import type { FetchedBatches } from '../../client/fetched-batches.ts'
-import { changelogOf, type Definition, inputsOf, needsChangelog } from '../graph/definition.ts'
+import { externalTopicsOf } from '../graph/dataflow.ts'
+import { changelogOf, type Definition, needsChangelog } from '../graph/definition.ts'
 import { type PartitionerName, placedTopicsOf } from '../graph/partitioners.ts'
 import { internalTopicsOf, ROW_BYTES_MIN, rowTopicsOf, type TopicFacts } from '../graph/topics.ts'
 import type { Store } from '../stores/store.ts'
@@ -48,7 +49,7 @@ export class ClusterTopics implements TopicFacts {
       if (part.stores.length === 0 && !choice.hasRepartitionTopic) continue
       for (const topic of placedTopicsOf(part)) this.#choices.set(topic, choice)
     }
-    for (const { sink, store, source, calls } of app.parts.flatMap(({ nodes }) => nodes)) {
+    for (const { sink, store, source, calls } of app.flow.nodes) {
       const { topic: input, dead } = source ?? {}
       for (const topic of [sink?.topic, store?.changelog, input?.name, dead, calls?.deadLetter]) {
         if (topic !== undefined) this.#maxBytes.set(topic, undefined)
@@ -103,8 +104,7 @@ export class ClusterTopics implements TopicFacts {
 
   /** Finds the tables that can lose rows. Call this once, before the topics are created. */
   async readRetention(): Promise<void> {
-    const stores = this.#app.parts.flatMap((part) => part.stores.map(({ store }) => store!))
-    for (const store of stores.filter(({ isCopy }) => isCopy)) {
+    for (const store of this.#app.flow.stores.filter(({ isCopy }) => isCopy)) {
       const policy = await topicSetting(this.#cluster, store.changelog, 'cleanup.policy')
       if (policy === 'compact') this.#compacted.add(store.changelog)
       const backup = this.backupOf(store)
@@ -125,13 +125,12 @@ export class ClusterTopics implements TopicFacts {
 
   /** Lets the internal topics accept the records that the input topics accept. */
   async #raiseLimits(): Promise<void> {
-    const internal = internalTopicsOf(this.#app)
     const rowTopics = rowTopicsOf(this.#app)
-    const inputs = inputsOf(this.#app).filter((topic) => !internal.includes(topic))
+    const inputs = externalTopicsOf(this.#app.flow.nodes)
     const limits = inputs.map((topic) => this.#maxBytes.get(topic) ?? 0)
     const inputBytes = Math.max(0, ...limits)
     const rowBytes = rowBytesFor(inputBytes)
-    for (const topic of internal) {
+    for (const topic of internalTopicsOf(this.#app)) {
       const hasRows = rowTopics.includes(topic)
       if ((this.#maxBytes.get(topic) ?? Infinity) >= (hasRows ? rowBytes : inputBytes)) continue
       const limit = Math.min(hasRows ? rowBytes : inputBytes + ADDED_BYTES, 2 ** 31 - 1)

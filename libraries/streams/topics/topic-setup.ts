@@ -30,7 +30,7 @@ export async function prepareTopics(
 ): Promise<void> {
   const counts = new Map<string, number>()
   for (const { changelog } of app.globals) await cluster.refresh(changelog)
-  for (const { source, calls } of app.parts.flatMap((part) => part.nodes)) {
+  for (const { source, calls } of app.flow.nodes) {
     if (source?.isOwn === false)
       counts.set(source.topic.name, (await cluster.refresh(source.topic.name)).partitions.length)
     const dead = calls?.deadLetter ?? (source?.handler === undefined ? source?.dead : undefined)

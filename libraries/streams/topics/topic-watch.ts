@@ -1,6 +1,7 @@
 /** Detects input topics that gain partitions or are deleted while the application runs. */
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import type { Cluster } from '../../client/cluster.ts'
+import { externalTopicsOf } from '../graph/dataflow.ts'
 import { type Definition, inputsOf } from '../graph/definition.ts'
 import { internalTopicsOf } from '../graph/topics.ts'
 import type { TopicPartition } from '../partition.ts'
@@ -47,13 +48,12 @@ export class TopicWatch {
   /** With counts that are no older than any grace, no window closes before an unknown partition. */
   readonly #countsAgeMsMax: number
   #countedMs = Number.NEGATIVE_INFINITY
-  #firstCounts: ReadonlyMap<string, number> = new Map()
 
   constructor(deps: PlacementDeps) {
     this.#cluster = deps.cluster
     this.#app = deps.app
     this.facts = new ClusterTopics(deps)
-    const timings = deps.app.parts.flatMap(({ nodes }) => nodes.flatMap((one) => one.timing ?? []))
+    const timings = deps.app.flow.nodes.flatMap((one) => one.timing ?? [])
     const gracesMs = timings.map(({ graceMs = COUNTS_AGE_MS_MAX }) => graceMs)
     this.#countsAgeMsMax = Math.min(COUNTS_AGE_MS_MAX, ...gracesMs)
   }
@@ -62,7 +62,6 @@ export class TopicWatch {
   async prepare(): Promise<void> {
     await this.facts.readRetention()
     await this.#setUp()
-    this.#firstCounts = new Map(this.#counts)
     await this.#readFacts()
   }
 
@@ -81,9 +80,7 @@ export class TopicWatch {
   async checkGrowth(): Promise<boolean> {
     const nowMs = this.#cluster.clock.monotonicMs()
     if (nowMs - this.#countedMs < this.#countsAgeMsMax) return false
-    const internal = internalTopicsOf(this.#app)
-    const external = inputsOf(this.#app).filter((topic) => !internal.includes(topic))
-    const hasGrown = await this.#checkCounts(external)
+    const hasGrown = await this.#checkCounts(externalTopicsOf(this.#app.flow.nodes))
     this.#countedMs = nowMs
     return hasGrown
   }
@@ -97,11 +94,6 @@ export class TopicWatch {
 
   knows({ topic, partition }: TopicPartition): boolean {
     return partition < (this.#counts.get(topic) ?? 0)
-  }
-
-  /** Whether a partition was added while the application was running. */
-  isAdded({ topic, partition }: TopicPartition): boolean {
-    return partition >= (this.#firstCounts.get(topic) ?? Number.POSITIVE_INFINITY)
   }
 
   async #setUp(): Promise<void> {

@@ -1,6 +1,6 @@
 /** Operators that remember a key until a deadline in event time: `distinct` and `expire`. */
 import { bytesOf } from '../../../../base/byte-text.ts'
-import { reachable } from '../../graph/dataflow.ts'
+import { upstreamOf } from '../../graph/dataflow.ts'
 import type { Edge, Node, TaskContext } from '../../graph/graph.ts'
 import { isUnordered } from '../../graph/stages.ts'
 import { dueText, indexPrefix, TIME_BYTES, timeAt } from '../../state/layout.ts'
@@ -106,8 +106,7 @@ export function distinct(input: Edge, store: Store, { by, untilMs, graceMs }: Di
 /** Creates a node that passes on the changes of a table, and deletes rows that have not changed. */
 export function expiry(changes: Edge, store: Store, ttlMs: number): Node {
   // In a table with `time`, an old row is also processed at its old time.
-  const upstream = reachable([changes.node], ({ inputs }) => inputs.map((edge) => edge.node))
-  const hasOwnTime = [...upstream].some(isUnordered)
+  const hasOwnTime = upstreamOf([changes.node]).some(isUnordered)
   const node: Node = {
     kind: 'expiry',
     name: store.name,
