@@ -8,11 +8,6 @@ export class PartitionMap<T> {
 
   /** Passing undefined deletes the entry. */
   set(topic: string, partition: number, value: T | undefined): void {
-    let row = this.#topics.get(topic)
-    if (row === undefined) {
-      row = []
-      this.#topics.set(topic, row)
-    }
-    row[partition] = value
+    this.#topics.getOrInsert(topic, [])[partition] = value
   }
 }

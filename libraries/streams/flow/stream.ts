@@ -684,13 +684,13 @@ export class Flow {
   #windowed(from: Edge, windows: AnyWindows, detail: Detail = {}) {
     return this.#sums((name, fold, codec, meaning): object => {
       const own = this.#store('table', name, keyOf(from, name), codec)
-      const store = { ...own, ...spanOf(windows), graceMs: windows.graceMs, ...meaning, ...detail }
+      const store = { ...own, ...spanOf(windows), ...meaning, ...detail }
       const made =
         windows.kind === 'time'
           ? aggregateTimeWindows(from, store, windows, fold)
           : windows.kind === 'sliding'
             ? aggregateSlidingWindows(from, store, fold)
-            : aggregateSessions(from, store, windows, fold as SessionFold)
+            : aggregateSessions(from, store, fold as SessionFold)
       return this.#windowsOf(this.#addSum(made, fold), store.key, codec)
     }, from.value)
   }

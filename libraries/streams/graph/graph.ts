@@ -249,6 +249,9 @@ export interface Keeper {
 
 export type DropReason = 'null_key' | 'null_value' | 'late' | 'skipped' | 'unmatched'
 
+/** Returns the value of a row as of `aheadMs` after the current step, or undefined. */
+export type FindRow = (key: unknown, aheadMs: number) => unknown
+
 export interface TaskContext {
   /** The number of the input partition that this task processes. */
   readonly partition: number
@@ -263,10 +266,6 @@ export interface TaskContext {
   horizonMs(): EventMs
   /** Whether the timestamp of a row comes from an outlier, so that no result may take it on. */
   isOutlier(timestampMs: EventMs): boolean
-  /** Throws UserError if a lookup has missed a row that the program may mean to backdate. */
-  checkMiss(table: Node, key: unknown, timestampMs: EventMs): void
-  /** Returns how far past the current step a record from the future looks for rows. */
-  leadMs(timestampMs: EventMs): number
   /** Returns the moment at which the operator reaches an event time. */
   momentOf(dueMs: EventMs): Moment
   /** Stamps a record that a handler sends, if the application reads its topic. */
@@ -278,15 +277,8 @@ export interface TaskContext {
   headers(): readonly RecordHeader[]
   /** Returns the encoded value of the current record, if the step began with an input record. */
   valueBytes(): Buffer | null | undefined
-  /**
-   * Called by a lookup that has found no row. Unless the current record has already waited this
-   * long, this throws, and the task undoes the record and tries it again later.
-   */
-  awaitRow(waitMs: number): void
-  /** Returns the first row that a key is about to get. Like `awaitRow`, it throws to wait. */
-  rowAhead(table: Node, key: unknown): unknown
-  /** Stops the application if the lookup may need a row that compaction has removed. */
-  checkRows(): void
+  /** Returns the function with which a lookup finds the row of its record's time, or waits for it. */
+  finder(find: FindRow, waitMs: number | undefined): (key: unknown, timestampMs: EventMs) => unknown
   global(store: Store): CommittedStore
   load(store: Store): LoadedStore
   /** Registers an operator's state. Called once, while the operator opens. */

@@ -7,11 +7,11 @@ import { POLICY_VIOLATION, TOPIC_AUTHORIZATION_FAILED } from '../../../base/wire
 import { deleteRecords } from '../../../base/wire/messages/21-delete-records.ts'
 import { check, hasCode } from '../../client/errors.ts'
 import type { Log } from '../../client/observe/log.ts'
-import type { TopicPartition } from '../partition.ts'
+import { logOnce } from '../log-once.ts'
+import { keyOf, type Position, type TopicPartition } from '../partition.ts'
 import { stateFetcher } from '../state/changelog.ts'
 import { timeAt } from '../state/layout.ts'
 import type { Store } from '../stores/store.ts'
-import { Warnings } from '../tasks/warnings.ts'
 import type { RunContext } from './run-context.ts'
 
 const PURGE_EVERY_MS = 30_000
@@ -27,7 +27,7 @@ export class Purge {
   readonly #run: RunContext
   readonly #topics: ReadonlySet<string>
   /** The offsets committed since the last purge, keyed by `topic/partition`. */
-  readonly #done = new Map<string, TopicPartition & { readonly offset: number }>()
+  readonly #done = new Map<string, Position>()
   #lastMs: number
   readonly #windowed: readonly Store[]
   readonly #logOnce: Log
@@ -39,17 +39,14 @@ export class Purge {
     const { sources, stores } = run.app.flow
     this.#run = run
     this.#windowed = stores.filter(({ retentionMs }) => retentionMs !== undefined)
-    this.#logOnce = new Warnings(run.options.log).warnOnce
+    this.#logOnce = logOnce(run.options.log)
     this.#topics = new Set(sources.flatMap(({ isOwn, topic }) => (isOwn ? [topic.name] : [])))
     this.#lastMs = run.cluster.clock.monotonicMs()
   }
 
-  onCommitted(positions: readonly (TopicPartition & { readonly offset: number })[]): void {
+  onCommitted(positions: readonly Position[]): void {
     if (!this.#isPurgingChangelog) this.#purgeNextChangelog()
-    for (const position of positions) {
-      if (!this.#topics.has(position.topic)) continue
-      this.#done.set(`${position.topic}/${position.partition}`, position)
-    }
+    for (const one of positions) if (this.#topics.has(one.topic)) this.#done.set(keyOf(one), one)
     const nowMs = this.#run.cluster.clock.monotonicMs()
     if (this.#done.size === 0 || nowMs - this.#lastMs < PURGE_EVERY_MS) return
     this.#lastMs = nowMs
@@ -64,11 +61,10 @@ export class Purge {
       for (const { partition, rows } of this.#run.tasks.committed(store)) {
         if (rows.droppedTo === undefined) continue
         const toMs = timeAt(rows.droppedTo, 0) - MARGIN_MS
-        const key = `${store.changelog}/${partition}`
-        if (toMs < (this.#purgedToMs.get(key) ?? 0) + STEP_MS) continue
-        this.#purgedToMs.set(key, toMs)
-        this.#isPurgingChangelog = true
         const place = { topic: store.changelog, partition }
+        if (toMs < (this.#purgedToMs.get(keyOf(place)) ?? 0) + STEP_MS) continue
+        this.#purgedToMs.set(keyOf(place), toMs)
+        this.#isPurgingChangelog = true
         const purged = this.#delete(place, () => this.#firstOffsetFrom(place, toMs))
         void purged.then(() => this.#purgeNextChangelog())
         return

@@ -9,7 +9,8 @@ import type { Clock } from '../../../base/clock.ts'
 import { CorruptionError, messageOf, StorageError } from '../../../base/errors.ts'
 import type { Kv, KvStores } from '../../../base/kv.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
-import type { Log, LogFields } from '../../client/observe/log.ts'
+import type { Log } from '../../client/observe/log.ts'
+import { logOnce } from '../log-once.ts'
 import { StateError } from '../state-error.ts'
 import type { Changelog } from './changelog.ts'
 import { type CommittedStore, type StoreSource, UNCOMMITTED } from './committed-store.ts'
@@ -39,10 +40,11 @@ interface Opening {
   readonly name: string
   readonly source: StoreSource
   readonly changelog: Changelog
-  /** The changelog's current log start offset. */
+  /** The changelog's current log start offset and end offset. */
   readonly start: number
+  readonly logEnd: number
   readonly end: number
-  /** Whether `end` is the end of the changelog. */
+  /** Whether the store is to have the whole changelog. */
   readonly isWhole: boolean
 }
 
@@ -55,13 +57,15 @@ export class StoreOpener {
   readonly #deps: StoreOpenerDeps
   readonly #memory = new MemoryLimit(MEMORY_BYTES)
   readonly #losses = new Map<string, number>()
-  readonly #logged = new Set<string>()
+  /** Logs a message once per process rather than once per partition. */
+  readonly #log: Log
   /** The open stores, by name. */
   readonly #open = new Map<string, DiskStore>()
   #isClosed = false
 
   constructor(deps: StoreOpenerDeps) {
     this.#deps = deps
+    this.#log = logOnce(deps.log)
   }
 
   /**
@@ -71,13 +75,14 @@ export class StoreOpener {
   async open(source: StoreSource, partition: number, end?: number): Promise<CommittedStore> {
     const changelog = await this.#deps.changelog(source, partition)
     const name = `${source.name}-${partition}`
-    const ends = await Promise.all([changelog.start(), end ?? changelog.end()])
+    const [start, logEnd] = await Promise.all([changelog.start(), changelog.end()])
     const opening = {
       name,
       source,
       changelog,
-      start: ends[0],
-      end: ends[1],
+      start,
+      end: end ?? logEnd,
+      logEnd,
       isWhole: end === undefined,
     }
     // Wait for the store to close if this instance released the partition a moment ago.
@@ -108,7 +113,7 @@ export class StoreOpener {
   async #onDisk(opening: Opening): Promise<DiskStore | undefined> {
     const lack = this.#deps.kv.missing()
     if (lack !== undefined) {
-      this.#log('lack', `${lack}. ${IN_MEMORY}`, { event: 'streams.state_in_memory' })
+      this.#log(`${lack}. ${IN_MEMORY}`, { event: 'streams.state_in_memory' })
       return undefined
     }
     while (this.#lossesOf(opening) < LOSSES_MAX) {
@@ -125,7 +130,7 @@ export class StoreOpener {
       return await this.#deps.places.take(name)
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
-      this.#log(error.code, `${this.#reasonOf(error)}. ${IN_MEMORY}`, {
+      this.#log(`${this.#reasonOf(error)}. ${IN_MEMORY}`, {
         event: 'streams.state_in_memory',
         code: error.code,
       })
@@ -135,6 +140,7 @@ export class StoreOpener {
 
   /** Opens and restores the store in a directory. Returns undefined if it was lost meanwhile. */
   async #openIn(place: StateDirectory, opening: Opening): Promise<DiskStore | undefined> {
+    const { changelog, end } = opening
     let store: DiskStore | undefined
     let isOpen = false
     try {
@@ -157,10 +163,7 @@ export class StoreOpener {
         position,
       )
       this.#open.set(opening.name, store)
-      for await (const { changes, offset } of opening.changelog.read(
-        position.offset,
-        opening.end,
-      )) {
+      for await (const { changes, offset } of changelog.read(position.offset, end)) {
         store.write(changes, offset, true)
         await store.whenWritable()
         if (store.isLost) break
@@ -183,14 +186,13 @@ export class StoreOpener {
     if (place.found === undefined || this.#lossesOf(opening) > 0) return undefined
     if (opening.source.isRebuilt === true) return undefined
     const ageMsMax = await opening.changelog.copyAgeMsMax()
-    const logEnd = opening.isWhole ? opening.end : await opening.changelog.end()
     let kv: Kv | undefined
     let why: string | undefined
     try {
       kv = await this.#deps.kv.open(place.found, { isChecked: true })
       const position = await readPosition(kv)
       if (position !== undefined && position.offset !== UNCOMMITTED) {
-        why = this.#whyNot(position, opening, ageMsMax, logEnd)
+        why = this.#whyNot(position, opening, ageMsMax)
         if (why === undefined) return { kv, position }
       }
     } catch (error) {
@@ -203,20 +205,19 @@ export class StoreOpener {
     await kv?.close()
     const { source, changelog } = opening
     if (why !== undefined) {
-      this.#log(
-        `${source.name} ${why}`,
-        `the local state of ${source.name} ${why}; restoring it from ${changelog.name}`,
-        { event: 'streams.state_discarded', store: source.name, reason: why },
-      )
+      this.#log(`the local state of ${source.name} ${why}; restoring it from ${changelog.name}`, {
+        event: 'streams.state_discarded',
+        store: source.name,
+        reason: why,
+      })
     }
     return undefined
   }
 
   #whyNot(
     { changelog: id, offset, atMs }: DiskPosition,
-    { name, changelog, start, end, isWhole }: Opening,
+    { name, changelog, start, end, logEnd, isWhole }: Opening,
     ageMsMax: number,
-    logEnd: number,
   ): string | undefined {
     if (id !== changelog.id) return 'belongs to an earlier changelog topic or store format'
     // Without topic IDs, a changelog that was deleted and written again looks the same.
@@ -249,11 +250,11 @@ export class StoreOpener {
     this.#losses.set(opening.name, losses)
     const rest = losses < LOSSES_MAX ? 'Restoring it from its changelog' : IN_MEMORY
     const { name } = opening.source
-    this.#log(
-      `${name} ${losses}`,
-      `the local state of ${name} was lost: ${this.#reasonOf(error)}. ${rest}`,
-      { event: 'streams.state_lost', store: name, isInMemory: losses >= LOSSES_MAX },
-    )
+    this.#log(`the local state of ${name} was lost: ${this.#reasonOf(error)}. ${rest}`, {
+      event: 'streams.state_lost',
+      store: name,
+      isInMemory: losses >= LOSSES_MAX,
+    })
   }
 
   #reasonOf(error: unknown): string {
@@ -268,12 +269,5 @@ export class StoreOpener {
       return `${root} is not a directory; ${orElse.slice(3)}`
     if (code === 'ENOENT') return `files in ${root} were deleted`
     return messageOf(error)
-  }
-
-  /** Logs a message once per process rather than once per partition. */
-  #log(about: string, line: string, fields: LogFields): void {
-    if (this.#logged.has(about)) return
-    this.#logged.add(about)
-    this.#deps.log(line, fields)
   }
 }

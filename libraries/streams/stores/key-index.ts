@@ -34,12 +34,12 @@ export class KeyIndex {
   }
 
   /**
-   * Keeps only the keys that `select` yields, in order. This does nothing until the index has
+   * Keeps only the keys that pass a test. This does nothing until the index has
    * doubled since the last sweep, so the cost per key is constant. Call it between records.
    */
-  sweep(select: (keys: Iterable<string>) => Iterable<string>): void {
+  sweep(isKept: (key: string) => boolean): void {
     if (this.#keys.size < this.#sweepAtSize) return
-    this.#keys = SortedKeys.fromSorted(select(this.#keys))
+    this.#keys = SortedKeys.fromSorted(Iterator.from(this.#keys).filter(isKept))
     this.#sweepAtSize = Math.max(SWEEP_KEYS_MIN, 2 * this.#keys.size)
   }
 }

@@ -4,8 +4,8 @@
  * Both give the same input, so the program must declare which it is.
  */
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
-import { UserError } from '../../../base/errors.ts'
 import { durationText } from '../../../base/units.ts'
+import { conflict } from '../../client/admin/stream-apps.ts'
 import { memoized, tablesOf, upstreamOf } from '../graph/dataflow.ts'
 import type { Definition } from '../graph/definition.ts'
 import type { LoadedStore, Node, Row } from '../graph/graph.ts'
@@ -89,14 +89,12 @@ export class FirstBacklog {
       if (!isNewer(last) || keys!.get(TOMBSTONE + keyText) !== undefined) continue
       const row = this.#rowOf(table, key)
       if (row.value !== undefined && !isNewer(row)) continue
-      throw new UserError(
+      throw conflict(
         `a record looks up a key of table ${name} whose row is ` +
           `${durationText(last!.timestampMs - timestampMs)} newer than the record. If a key's ` +
           'oldest row also applies to earlier times, as in an export or a compacted topic, give ' +
           'the table the option { backdate: true }. If the key had no row before, give it ' +
           '{ backdate: false }',
-        1,
-        { code: 'conflict' },
       )
     }
   }

@@ -8,7 +8,9 @@
 
 import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
+import { durationText } from '../../../base/units.ts'
 import type { BatchReader, FetchedBatches } from '../../client/fetched-batches.ts'
+import { type Log } from '../../client/observe/log.ts'
 import { QUIET_MS } from '../flow/source-options.ts'
 import type { Node } from '../graph/graph.ts'
 import type { Position, TopicPartition } from '../partition.ts'
@@ -73,8 +75,7 @@ export interface InputDeps {
   readonly quietMs?: number
   /** Set in the test driver. Returns true while `clock` tells nothing about a timestamp. */
   readonly isClockStopped?: () => boolean
-  /** Called for a record that is further ahead of the wall clock than any `grace` explains. */
-  readonly onFuture: (place: TopicPartition, offset: number, aheadMs: number) => void
+  readonly logOnce: Log
   /** See `StartOptions.accept`. */
   readonly accepted: readonly string[]
   /** False in the test driver, where a miss does not wait for the clock to advance. */
@@ -437,12 +438,23 @@ export class Input implements TopicPartition {
       const isFuture = timeMs > ms && this.#wasFuture(timeMs, this.#presentMs)
       if (timeMs === ms) this.timestamps.pass(timeMs, this.record.writtenMs)
       const aheadMs = isFuture ? this.aheadMs(timeMs, this.plan.jumpMs) : 0
-      if (aheadMs > 0) this.#deps.onFuture(this, this.record.offset, aheadMs)
+      if (aheadMs > 0) this.#warnOfFuture(aheadMs)
       this.#clock.pass(timeMs, ms, this.arrivedMs, isFuture ? this.#presentMs : undefined)
       this.#feed!.onActive(ms)
     }
     ;(this.buffer ?? this.#queue).shift()
     this.#next()
+  }
+
+  /** Logs a record that is further ahead of the wall clock than any `grace` explains. */
+  #warnOfFuture(aheadMs: number): void {
+    const [{ topic, partition }, { offset }] = [this, this.record]
+    this.#deps.logOnce(
+      `the time of ${topic}-${partition} offset ${offset} is ${durationText(aheadMs)} ahead of ` +
+        "this machine's clock, so it closes no window and fires no timer; check the clocks of " +
+        'its producer and of this machine',
+      { event: 'streams.time_outlier', topic, partition, offset, aheadMs },
+    )
   }
 
   /** Returns how far a timestamp is ahead of the clock if that exceeds a limit, and otherwise 0. */

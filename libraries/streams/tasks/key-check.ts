@@ -4,6 +4,7 @@
  * unless the program declares with 'any' that this is deliberate.
  */
 import { UserError } from '../../../base/errors.ts'
+import { conflict } from '../../client/admin/stream-apps.ts'
 import { crc32 } from '../../client/partitioner.ts'
 import { type Codec, encodeText } from '../../client/topics/codec.ts'
 import { isExact } from '../../client/topics/own-key.ts'
@@ -103,7 +104,7 @@ export class KeyCheck {
     for (const order of orders) if (!this.#addOrder(order)) fault ??= SECOND_ORDER
     if (fault === undefined || declared !== undefined) return
     const text = `an earlier key of ${this.topic} ${fault}. ${this.#remedyFor(fault)}`
-    throw new UserError(text, 1, { code: 'conflict' })
+    throw conflict(text)
   }
 
   /** Returns the check of an input's current record, which throws MisplacedKey or UserError. */

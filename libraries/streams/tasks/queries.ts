@@ -2,6 +2,7 @@
 
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import { UserError } from '../../../base/errors.ts'
+import { conflict } from '../../client/admin/stream-apps.ts'
 import { ClientError } from '../../client/errors.ts'
 import {
   type GlobalTable,
@@ -319,7 +320,7 @@ export class Queries {
 }
 
 function elsewhere(text: string): UserError {
-  return new UserError(`${text}; query it through allStores`, 1, { code: 'conflict' })
+  return conflict(`${text}; query it through allStores`)
 }
 
 /** Yields one key's windows. Only those with irregular bounds need a scan over all keys. */

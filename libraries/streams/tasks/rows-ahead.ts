@@ -10,7 +10,6 @@ import { InputRecord } from './input-record.ts'
 import type { InputPlan } from './plan.ts'
 import type { RecordQueue } from './record-queue.ts'
 
-export const LOOK_AHEAD_MS = 1000
 const QUEUED_BYTES_MAX = 4 * 1024 * 1024
 
 interface Row {

@@ -14,6 +14,7 @@ import {
   maxTimestampAt,
   recordCountAt,
 } from '../../../base/wire/batch/batch-layout.ts'
+import { conflict } from '../../client/admin/stream-apps.ts'
 import { BatchReader, type FetchedBatches } from '../../client/fetched-batches.ts'
 import { acceptOption } from '../doubts.ts'
 import type { GapNote, Position } from '../partition.ts'
@@ -111,6 +112,6 @@ export class TableGap {
       'records that are waiting may need them. To prevent that, set min.compaction.lag.ms of the ' +
       'topic above the longest pause. To let those records look up the rows that remain, which ' +
       `can be outdated or missing, ${acceptOption([...this.#accepted, `${this.#prefix}${until}`])}`
-    return new UserError(text, 1, { code: 'conflict' })
+    return conflict(text)
   }
 }

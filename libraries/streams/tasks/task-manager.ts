@@ -12,6 +12,7 @@ import { Calls, type CallsDeps } from '../flow/calls/calls.ts'
 import { allReadersOf, type Definition } from '../graph/definition.ts'
 import { type LoadedStore, topicsOf } from '../graph/graph.ts'
 import type { TopicFacts } from '../graph/topics.ts'
+import { logOnce } from '../log-once.ts'
 import type { Output, Position, TopicPartition } from '../partition.ts'
 import { PartitionMap } from '../partition-map.ts'
 import type { CommittedStore, StoredValue } from '../state/committed-store.ts'
@@ -30,7 +31,6 @@ import { type Plan, plansOf } from './plan.ts'
 import { Queries } from './queries.ts'
 import { type TakenStore, Task, type TaskDeps } from './task.ts'
 import { notedReports, type TopicReport } from './task-time.ts'
-import { Warnings } from './warnings.ts'
 
 export interface TasksDeps
   extends Omit<CallsDeps, 'activity'>,
@@ -75,7 +75,7 @@ interface Slot {
   readonly plan: Plan
   readonly inputs: Input[]
   readonly loaded: Map<string, LoadedStore>
-  task: Task | undefined
+  task?: Task
   /** The monotonic time at which the task's results were last taken. */
   takenMs: number
 }
@@ -138,14 +138,13 @@ export class Tasks {
       topics,
       committed: (one) => this.committed(one),
     })
-    const { onFuture } = new Warnings(log)
     this.globals = new GlobalTables(app.globals, this.queries, this.drops, this.waiter)
     const checks = app.parts.flatMap((part) => keyChecksOf(part, { facts: topics }))
     this.keyChecks = new Map(checks.map((check) => [check.topic, check]))
     this.#taskDeps = {
       ...deps,
       keyChecks: this.keyChecks,
-      onFuture,
+      logOnce: logOnce(log),
       app: app.name,
       spill: deps.spill ?? new Spill(),
       wallClock: deps.wallClock ?? wallClockOf(clock),
@@ -451,12 +450,9 @@ export class Tasks {
   #slotOf({ topic, partition }: TopicPartition): { slot: Slot; key: string } {
     const at = this.#plans.findIndex(({ part }) => topicsOf(part).includes(topic))
     const key = `${at}/${partition}`
-    let slot = this.#slots.get(key)
-    if (slot === undefined) {
-      const takenMs = Number.NEGATIVE_INFINITY
-      slot = { plan: this.#plans[at]!, inputs: [], loaded: new Map(), task: undefined, takenMs }
-      this.#slots.set(key, slot)
-    }
+    const slot = this.#slots.getOrInsertComputed(key, () => {
+      return { plan: this.#plans[at]!, inputs: [], loaded: new Map(), takenMs: -Infinity }
+    })
     return { slot, key }
   }
 

@@ -12,16 +12,17 @@ import { MemoryStore } from '../state/memory-store.ts'
 import { SortedKeys } from '../state/sorted-keys.ts'
 import { type Entry, entryCodec } from '../stores/pending.ts'
 import type { Store } from '../stores/store.ts'
-import { isAheadOfClock, JUMP_MS } from '../time/partition-clock.ts'
+import { isAheadOfClock } from '../time/partition-clock.ts'
 import { END, earlier, Moment, type ProgressMs, type WallMs } from '../time/stamp.ts'
 import { withLoopStamp, withStamp } from '../time/stamp-headers.ts'
 import type { WallClock } from '../time/wall-clock.ts'
 import { OperatorClock } from './clock.ts'
 import { FirstBacklog } from './first-backlog.ts'
+import { type Input } from './input.ts'
 import type { Lane } from './lane.ts'
+import { finderOf } from './lookups.ts'
 import { History, Waiting } from './pending-stores.ts'
 import type { Plan } from './plan.ts'
-import { LOOK_AHEAD_MS } from './rows-ahead.ts'
 import { irrevocable, type Steps } from './steps.ts'
 import { unorderedError } from './unordered.ts'
 
@@ -43,9 +44,7 @@ export interface Host {
   readonly steps: Steps
   readonly lanes: ReadonlyMap<number, Lane>
   readonly loaded: ReadonlyMap<string, LoadedStore>
-  awaitRow(waitMs: number): void
-  rowAhead(table: Node, key: unknown, known: () => unknown): unknown
-  checkRows(lookup: Node): void
+  readonly inputs: readonly Input[]
   /** Stops the application without another commit. */
   fail(error: Error): void
 }
@@ -248,6 +247,7 @@ export class Operators {
     const isOrdered =
       written.length > 0 || flow.takers(node).some((one) => flow.needsOrder(one.node))
     const history = this.#histories.get(node)?.history
+    const { firstBacklog } = this
     const sentTo = new Set<string>()
     return {
       partition,
@@ -259,8 +259,6 @@ export class Operators {
       horizonMs: () =>
         clock!.plan.eventMsAt(this.#host.lanes.get(plan.stageOf(node).lane)!.passedMs),
       isOutlier: (ms) => isAheadOfClock(ms, steps.moment.ms),
-      checkMiss: (table, key, timestampMs) => this.firstBacklog.checkMiss(table, key, timestampMs),
-      leadMs: (timestampMs) => this.#leadMs(timestampMs),
       momentOf: (dueMs) => {
         const { ms, tie } = clock!.stampOf(dueMs)
         return new Moment(ms, tie, clock!.instant.seenMs)
@@ -273,7 +271,8 @@ export class Operators {
         steps.send(topic, isStamped ? this.#stamped(node, topic, placed, steps.moment) : placed)
       },
       stamped: (topic, record, moment) => {
-        if (!sentTo.has(topic)) this.#onSend(node, topic)
+        const error = sentTo.has(topic) ? undefined : unorderedError(flow, node, topic)
+        if (error !== undefined) this.#host.fail(error)
         sentTo.add(topic)
         return written.includes(topic) ? this.#stamped(node, topic, record, moment) : record
       },
@@ -294,25 +293,10 @@ export class Operators {
           }
         }),
       drop: (owner, reason) => steps.drop(owner, reason),
-      awaitRow: (waitMs) => this.#host.awaitRow(waitMs),
-      rowAhead: (table, key) =>
-        this.#host.rowAhead(table, key, () => this.#rowOf(table, key, LOOK_AHEAD_MS).value),
-      checkRows: () => this.#host.checkRows(node),
+      finder: (find, waitMs) =>
+        finderOf({ ...this.#deps, ...this.#host, firstBacklog }, node, find, waitMs),
       ifFailed: (...recoveries) => steps.ifFailed(recoveries),
     }
-  }
-
-  /** The place of a future record is at most the present, but rows can be as far ahead as it. */
-  #leadMs(timestampMs: number): number {
-    const { ms } = this.#host.steps.moment
-    if (timestampMs <= ms + JUMP_MS) return 0
-    return ms >= this.#deps.clock.nowMs() - JUMP_MS ? timestampMs - ms : 0
-  }
-
-  #onSend(handler: Node, topic: string): void {
-    const { flow } = this.#host.plan
-    const error = unorderedError(flow, handler, topic)
-    if (error !== undefined) this.#host.fail(error)
   }
 
   #rowOf(table: Node, key: unknown, aheadMs: number): Row {

@@ -11,7 +11,6 @@ import type { Activity } from '../../client/keep-alive/activity.ts'
 import type { NotReadyError } from '../../client/topics/codec.ts'
 import { CallQueue } from '../flow/calls/call-queue.ts'
 import type { RowChange } from '../flow/tables/table.ts'
-import { originOf } from '../graph/dataflow.ts'
 import type { Backfill, Forward, Keeper, LoadedStore, Node } from '../graph/graph.ts'
 import { partitionBy } from '../graph/partitioners.ts'
 import { migrationNotesOf } from '../migrations/notes.ts'
@@ -30,9 +29,9 @@ import { Moment, type ProgressMs, type WallMs } from '../time/stamp.ts'
 import type { Input } from './input.ts'
 import type { KeyCheck } from './key-check.ts'
 import type { Worker } from './lane.ts'
+import { ROW_MISSING } from './lookups.ts'
 import type { Plan } from './plan.ts'
 import { NO_HEADERS } from './results.ts'
-import { LOOK_AHEAD_MS } from './rows-ahead.ts'
 import { Steps, type StepsDeps, type StepsOwner } from './steps.ts'
 import { Operators, type OperatorsDeps } from './task-operators.ts'
 import { TaskTime, type TimeDeps, type TopicReport } from './task-time.ts'
@@ -72,9 +71,6 @@ export interface Taken {
   readonly stores: readonly TakenStore[]
   readonly reports: readonly TopicReport[]
 }
-
-/** Thrown by a lookup that has found no row yet, to undo the record and try it again later. */
-const ROW_MISSING = Symbol('row missing')
 
 export class Task implements StepsOwner, Worker {
   readonly partition: number
@@ -136,11 +132,8 @@ export class Task implements StepsOwner, Worker {
     this.queue = this.#aheadMax === Infinity ? new CallQueue(() => this.onProgress()) : undefined
     this.#callsToMs = plan.part.nodes.some(({ kind }) => kind === 'timers') ? -1 : Infinity
     const { lanes } = this.#time
-    const awaitRow = (waitMs: number) => this.#awaitRow(waitMs)
     const fail = (error: Error) => this.stop(error, false)
-    const [rowAhead, checkRows] = [this.#rowAhead.bind(this), this.#checkRows.bind(this)]
-    const host = { plan, partition, steps, lanes, loaded, awaitRow, rowAhead, checkRows, fail }
-    this.#operators = new Operators(host, deps)
+    this.#operators = new Operators({ plan, partition, inputs, steps, lanes, loaded, fail }, deps)
     this.#entrances = new Map(
       inputs.map((input) => {
         const checkKey = input.plan.meets && deps.keyChecks.get(input.topic)?.checkerOf(input)
@@ -366,50 +359,6 @@ export class Task implements StepsOwner, Worker {
     // The record may have brought the row for which another input is waiting.
     if (this.inputs.length > 1) for (const other of this.inputs) other.waitMs = other.minWaitMs
     return true
-  }
-
-  #checkRows(lookup: Node): void {
-    for (const { gap, plan } of this.inputs) {
-      if (!gap?.affects(this.#steps.moment.ms) || !plan.lookups.includes(lookup)) continue
-      this.stop(gap.error(this.#deps.clock.nowMs()), false)
-    }
-  }
-
-  /** `known` returns the row if the table has already processed it, as in an earlier lane. */
-  #rowAhead(table: Node, key: unknown, known: () => unknown): unknown {
-    const { input, moment } = this.#steps
-    const source = this.inputs.find(({ nodes }) => nodes[0] === originOf(table))
-    if (input === undefined || input === source || source?.rowsAhead === undefined) return undefined
-    const { clock, wallClock } = this.#deps
-    const writtenMs = wallClock.nowMs() - (clock.nowMs() - input.record.writtenMs)
-    const dueMs = Math.min(input.arrivedMs, writtenMs) + LOOK_AHEAD_MS
-    const find = () => known() ?? source.rowsAhead!.find(table, key, moment.ms + LOOK_AHEAD_MS)
-    const mayCome = () =>
-      source.rowsAhead!.needsMore && source.fetches.atEndMs < Math.max(dueMs, moment.seenMs)
-    const row = find()
-    if (row !== undefined || !mayCome()) return row
-    input.awaitRow(input.waitMs)
-    input.isHeld = () => find() === undefined && mayCome()
-    throw ROW_MISSING
-  }
-
-  #awaitRow(waitMs: number): void {
-    const { input } = this.#steps
-    if (input === undefined) return
-    const { clock, wallClock } = this.#deps
-    const others = this.inputs.filter((other) => other !== input && !other.isCaughtUp)
-    const heldMs = Math.max(
-      wallClock.nowMs() - input.arrivedMs,
-      clock.nowMs() - input.record.writtenMs,
-    )
-    // When the time is up, a backlog of the table may still have the row.
-    if (heldMs >= waitMs && others.length === 0) return
-    const untilMs = input.moment!.ms + input.minWaitMs + waitMs
-    const isPast = ({ moment, waitMs }: Input) =>
-      moment !== undefined && moment.ms + waitMs >= untilMs
-    if (others.length > 0 && others.every(isPast)) return
-    input.awaitRow(input.minWaitMs + waitMs)
-    throw ROW_MISSING
   }
 
   /** Accounts for inputs without records, and makes the next commit report the time downstream. */

@@ -1,5 +1,6 @@
 /** Rejects a program that cannot keep the order of time through a topic that it writes. */
 import { UserError } from '../../../base/errors.ts'
+import { conflict } from '../../client/admin/stream-apps.ts'
 import { type Dataflow, isDeclared } from '../graph/dataflow.ts'
 import type { Node } from '../graph/graph.ts'
 
@@ -19,11 +20,9 @@ export function unorderedError(flow: Dataflow, writer: Node, topic: string): Use
   if (flow.writtenBy(writer).includes(topic) || !readers.some(flow.needsOrder)) return undefined
   if (readers.some(({ source }) => source!.isStrict === false)) return undefined
   const errorOf = (reason: string, remedy: string) =>
-    new UserError(
+    conflict(
       `the application writes ${topic} and ${reason}, so its results would depend on timing. ` +
         `${remedy}, or read ${topic} with { strict: false } if the order does not matter`,
-      1,
-      { code: 'conflict' },
     )
   if (flow.isFeedback(writer, topic)) {
     return readers.some(({ store }) => store !== undefined)

@@ -10,6 +10,7 @@
  */
 
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
+import { asBuffer } from '../../../base/bytes.ts'
 import { UserError } from '../../../base/errors.ts'
 import { checkOptionNames, type OptionNames } from '../../../base/option-names.ts'
 import { realClock } from '../../../base/real/clock.ts'
@@ -404,8 +405,7 @@ export class Driver<R = unknown> {
 
   #append(topic: string, given: ProducerRecord): void {
     const { key, value, headers } = given
-    const records = this.#topics.get(topic) ?? []
-    if (records.length === 0) this.#topics.set(topic, records)
+    const records = this.#topics.getOrInsert(topic, [])
     const partitioner = this.#partitionerOf(topic)
     const chosen =
       given.partition ??
@@ -479,10 +479,7 @@ function rowsIn(source: StoreSource, records: readonly ConsumedRecord[]): Memory
   return rows
 }
 
-function bufferOf(bytes: Uint8Array | null): Buffer | null {
-  if (bytes === null || Buffer.isBuffer(bytes)) return bytes
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-}
+const bufferOf = (bytes: Uint8Array | null) => bytes && asBuffer(bytes)
 
 /** Wraps a record in a batch, as a fetch response would deliver it. */
 function batchOf(record: ConsumedRecord): FetchedBatches {

@@ -8,6 +8,7 @@ import type { Disk, DiskFile } from '../../../base/disk.ts'
 import { StorageError } from '../../../base/errors.ts'
 import type { Random } from '../../../base/random.ts'
 import type { Log } from '../../client/observe/log.ts'
+import { logOnce } from '../log-once.ts'
 
 export interface SpillDeps {
   readonly disk: Disk
@@ -46,11 +47,12 @@ export class Spill {
   #memoryBytes = 0
   /** The file that receives new entries. Every open file has an entry that is not released. */
   #writing: SpillFile | undefined
-  #hasWarned = false
+  readonly #log: Log | undefined
 
   /** Without `deps`, everything stays in memory. */
   constructor(deps?: SpillDeps) {
     this.#deps = deps
+    this.#log = deps && logOnce(deps.log)
     this.#limitBytes = deps === undefined ? Infinity : (deps.sortBytes ?? MEMORY_BYTES)
   }
 
@@ -93,7 +95,9 @@ export class Spill {
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
       if (this.#writing?.entryCount === 0) this.#close(this.#writing)
-      this.#warn(error)
+      const text = `cannot write to ${this.#deps!.directory} (${error.code})`
+      const fields = { event: 'streams.state_in_memory', code: error.code }
+      this.#log!(`${text}, so records that wait to be sorted stay in memory`, fields)
       return undefined
     }
   }
@@ -111,18 +115,5 @@ export class Spill {
   #close(within: SpillFile): void {
     if (this.#writing === within) this.#writing = undefined
     within.file.close()
-  }
-
-  #warn({ code }: StorageError): void {
-    if (this.#hasWarned) return
-    this.#hasWarned = true
-    const { directory, log } = this.#deps!
-    log(
-      `cannot write to ${directory} (${code}), so records that wait to be sorted stay in memory`,
-      {
-        event: 'streams.state_in_memory',
-        code,
-      },
-    )
   }
 }

@@ -1,9 +1,5 @@
-/**
- * Gives internal topics the `max.compaction.lag.ms` of the topics whose records reach them, so that
- * an erased key does not outlive that deadline in the application's copies.
- */
-import { UserError } from '../../../base/errors.ts'
 import { commandOf } from '../../../base/shell-command.ts'
+import { conflict } from '../../client/admin/stream-apps.ts'
 import { topicSetting } from '../../client/admin/topic-setting.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import { Dataflow, externalTopicsOf, reachable } from '../graph/dataflow.ts'
@@ -56,12 +52,10 @@ export async function enforceDeadlines(cluster: Cluster, app: Definition): Promi
     if (Number((await topicSetting(cluster, topic, setting)) ?? 0) <= lagMs) continue
     if (await trySetting(cluster, topic, { [setting]: String(lagMs) })) continue
     const flags = ['--config', `${setting}=${lagMs}`]
-    throw new UserError(
+    throw conflict(
       `the internal topic ${topic} would keep erased keys for longer than the ${LAG} of ` +
         `${source}, and the application cannot change that. ` +
         `Grant it AlterConfigs, or run: ${commandOf('npx odradek topic alter', [topic], flags)}`,
-      1,
-      { code: 'conflict' },
     )
   }
 }

@@ -13,6 +13,7 @@ import {
   UNLIMITED,
   writeConfigs,
 } from '../../client/admin/setup.ts'
+import { conflict } from '../../client/admin/stream-apps.ts'
 import { readMeaning } from '../../client/admin/topic-setting.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import { hasCode } from '../../client/errors.ts'
@@ -97,14 +98,13 @@ async function correct(cluster: Cluster, name: string, configs: Configs): Promis
       `Run: ${commandOf('npx odradek topic alter', [name], flagsOf(Object.fromEntries(wrong)))}`
     )
   }
-  if (harmful.length > 0)
-    throw new UserError(describe(harmful, 'would cause wrong results'), 1, { code: 'conflict' })
+  if (harmful.length > 0) throw conflict(describe(harmful, 'would cause wrong results'))
   // The application notices a gap in a repartition topic, but not in a changelog.
   const limits = differing.filter(([setting]) => setting in UNLIMITED)
   const policy = found.get('cleanup.policy')?.value ?? ''
   if (limits.length === 0 || !policy.includes('delete') || !policy.includes('compact')) return
   const text = `${describe(limits, 'lets the broker delete state')}, or set cleanup.policy=compact`
-  throw new UserError(text, 1, { code: 'conflict' })
+  throw conflict(text)
 }
 
 /** Changes settings of a topic. Returns false if an ACL or a policy forbids that. */

@@ -34,7 +34,7 @@ export function lookup(input: Edge, table: Node, { by, wait, isLeft, join }: Loo
         'with { global: true }, or use keyBy before the lookup',
     )
   }
-  const waitMs = wait === undefined ? 0 : durationMs(wait)
+  const waitMs = wait === undefined ? undefined : durationMs(wait)
   const node: Node = {
     kind: isLeft ? 'leftLookup' : 'lookup',
     name: table.name!,
@@ -43,18 +43,12 @@ export function lookup(input: Edge, table: Node, { by, wait, isLeft, join }: Loo
     lookedUp: table,
     open(task, out) {
       const forward = out('results')
+      const rowOf = task.finder((key, aheadMs) => find(task, table, key, aheadMs), waitMs)
       return (key, value, timestampMs) => {
         if (value === null) return task.drop(node, 'null_value')
         const rowKey = by === undefined ? key : synchronous(by(value, key), 'by')
         const hasKey = rowKey !== null && rowKey !== undefined
-        task.checkRows()
-        const leadMs = task.leadMs(timestampMs)
-        let row = hasKey ? find(task, table, rowKey, leadMs) : undefined
-        if (row === undefined && hasKey && wait === undefined) row = task.rowAhead(table, rowKey)
-        if (row === undefined && hasKey && waitMs > 0)
-          row = find(task, table, rowKey, leadMs + waitMs)
-        if (row === undefined && hasKey && waitMs > 0) task.awaitRow(waitMs)
-        if (row === undefined && hasKey) task.checkMiss(table, rowKey, timestampMs)
+        const row = hasKey ? rowOf(rowKey, timestampMs) : undefined
         if (row === undefined && !isLeft) return task.drop(node, hasKey ? 'unmatched' : 'null_key')
         forward?.(
           key,

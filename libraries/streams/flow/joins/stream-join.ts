@@ -114,9 +114,7 @@ class JoinBuffer {
     const fromMs = this.#keptFromMs
     this.#blocks.onCommitted()
     dropExpired(this.#committed, fromMs, Math.max(DROP_STEP_MS_MIN, this.#retentionMs * DROP_STEP))
-    this.#index.sweep(function* (keys) {
-      for (const key of keys) if (indexedTimeMs(key) >= fromMs) yield key
-    })
+    this.#index.sweep((key) => indexedTimeMs(key) >= fromMs)
   }
 }
 

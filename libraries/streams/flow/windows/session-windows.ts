@@ -3,13 +3,18 @@
  * record that falls between two sessions can merge them.
  */
 
-import type { Edge, Node, Outputs, TaskContext } from '../../graph/graph.ts'
-import { CLOCK_KEY, indexPrefix, TIME_BYTES, timeAt, timeText } from '../../state/layout.ts'
-import { KeyIndex } from '../../stores/key-index.ts'
+import type { Edge, Node } from '../../graph/graph.ts'
+import {
+  CLOCK_KEY,
+  indexedTimeMs,
+  indexPrefix,
+  TIME_BYTES,
+  timeAt,
+  timeText,
+} from '../../state/layout.ts'
 import type { Store } from '../../stores/store.ts'
 import type { CacheEntry, Fold } from '../../stores/store-cache.ts'
 import { type OnLate, WindowedState, windowedNode } from './windowed-state.ts'
-import type { SessionWindows } from './windows.ts'
 
 export interface SessionFold extends Fold {
   readonly merge: (a: unknown, b: unknown, key: unknown) => unknown
@@ -23,16 +28,6 @@ interface Session {
 }
 
 class Sessions extends WindowedState<SessionFold> {
-  readonly #gapMs: number
-  /** The sessions that a record can still change, by key and then by time. */
-  readonly #index: KeyIndex
-
-  constructor(task: TaskContext, store: Store, gapMs: number, fold: SessionFold, out: Outputs) {
-    super(task, store, fold, out)
-    this.#gapMs = gapMs
-    this.#index = new KeyIndex(task.undo, task.load(store).index!)
-  }
-
   protected aggregate(key: unknown, value: unknown, timestampMs: number, onLate: OnLate): void {
     const { fold, cells, clock, updates } = this
     const keyText = cells.textOf(key)
@@ -49,7 +44,7 @@ class Sessions extends WindowedState<SessionFold> {
     }
     sum = fold.add(sum, value, key) ?? undefined
     for (const one of near) {
-      this.#index.delete(one.indexKey)
+      this.index.delete(one.indexKey)
       clock.unwatch(one.cell.storeKey)
       cells.set(one.cell, undefined, one.endMs)
       // Like Kafka Streams, emit tombstones even for unchanged bounds, unless the length is zero.
@@ -60,7 +55,7 @@ class Sessions extends WindowedState<SessionFold> {
       const window = timeText(endMs) + timeText(startMs)
       const cell = cells.at(window + keyText, key, true)
       cells.set(cell, sum, endMs)
-      this.#index.add(indexPrefix(keyText) + window)
+      this.index.add(indexPrefix(keyText) + window)
       clock.watch(cell.storeKey)
     }
     updates.immediate?.({ key, startMs, endMs }, sum ?? null, endMs)
@@ -69,24 +64,23 @@ class Sessions extends WindowedState<SessionFold> {
   override onCommitted(): void {
     super.onCommitted()
     const { closedMs } = this.clock
-    this.#index.sweep(function* (keys) {
-      for (const key of keys) if (timeAt(key, key.length - 2 * TIME_BYTES) >= closedMs) yield key
-    })
+    this.index.sweep((key) => indexedTimeMs(key) >= closedMs)
   }
 
   /** Returns the sessions of a key within the gap of a timestamp, in time order. */
   #near(key: unknown, keyText: string, timestampMs: number): Session[] {
     const prefix = indexPrefix(keyText)
     const near: Session[] = []
+    const gapMs = this.store.reachMs / 2
     // A closed session has its final result, so a record near it begins another one.
     // Mutation test: streams-reopen-session
     const firstMs = this.closedMs
-    for (let fromMs = Math.max(timestampMs - this.#gapMs, firstMs); ;) {
-      const [indexKey] = this.#index.keys.between(prefix + timeText(fromMs), prefix + CLOCK_KEY, 1)
+    for (let fromMs = Math.max(timestampMs - gapMs, firstMs); ;) {
+      const [indexKey] = this.index.keys.between(prefix + timeText(fromMs), prefix + CLOCK_KEY, 1)
       if (indexKey === undefined) return near
       const endMs = timeAt(indexKey, prefix.length)
       const startMs = timeAt(indexKey, prefix.length + TIME_BYTES)
-      if (startMs > timestampMs + this.#gapMs) return near
+      if (startMs > timestampMs + gapMs) return near
       const cell = this.cells.at(indexKey.slice(prefix.length) + keyText, key, false)
       if (cell.value !== undefined) near.push({ startMs, endMs, indexKey, cell })
       fromMs = endMs + 1
@@ -94,13 +88,6 @@ class Sessions extends WindowedState<SessionFold> {
   }
 }
 
-export function aggregateSessions(
-  input: Edge,
-  store: Store,
-  { gapMs }: SessionWindows,
-  fold: SessionFold,
-): Node {
-  return windowedNode('session', input, store, (task, out) => {
-    return new Sessions(task, store, gapMs, fold, out)
-  })
+export function aggregateSessions(input: Edge, store: Store, fold: SessionFold): Node {
+  return windowedNode('session', input, store, (task, out) => new Sessions(task, store, fold, out))
 }

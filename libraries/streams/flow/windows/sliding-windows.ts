@@ -7,9 +7,8 @@
  * starts before the epoch: the records before time `d` share the window that starts at 0.
  */
 
-import type { Edge, Node, Outputs, Row, TaskContext } from '../../graph/graph.ts'
+import type { Edge, Node, Row } from '../../graph/graph.ts'
 import { indexedTimeMs, indexPrefix, timeAt, timeText } from '../../state/layout.ts'
-import { KeyIndex } from '../../stores/key-index.ts'
 import type { Store } from '../../stores/store.ts'
 import type { Fold } from '../../stores/store-cache.ts'
 import { type OnLate, WindowedState, windowedNode } from './windowed-state.ts'
@@ -28,14 +27,6 @@ type Aggregate = Row
 type Around = ReadonlyMap<number, Aggregate>
 
 class SlidingWindows extends WindowedState {
-  /** The windows that a record can still change or start from, by key and then by start time. */
-  readonly #index: KeyIndex
-
-  constructor(task: TaskContext, store: Store, fold: Fold, out: Outputs) {
-    super(task, store, fold, out)
-    this.#index = new KeyIndex(task.undo, task.load(store).index!)
-  }
-
   protected aggregate(key: unknown, value: unknown, timestampMs: number, onLate: OnLate): void {
     const { sizeMs } = this.store
     const ownMs = Math.max(0, timestampMs - sizeMs)
@@ -51,17 +42,15 @@ class SlidingWindows extends WindowedState {
   override onCommitted(): void {
     super.onCommitted()
     const fromMs = this.clock.closedMs - this.store.reachMs
-    this.#index.sweep(function* (keys) {
-      for (const key of keys) if (indexedTimeMs(key) >= fromMs) yield key
-    })
+    this.index.sweep((key) => indexedTimeMs(key) >= fromMs)
   }
 
   /** Finds the windows that start in [ownMs, t + 1], and the one before them if it is in reach. */
   #around({ key, keyText, timestampMs }: Arrival, ownMs: number): Around {
     const prefix = indexPrefix(keyText)
     const from = prefix + timeText(ownMs)
-    const found = this.#index.keys.between(from, prefix + timeText(timestampMs + 2))
-    const earlier = this.#index.keys.before(from)
+    const found = this.index.keys.between(from, prefix + timeText(timestampMs + 2))
+    const earlier = this.index.keys.before(from)
     if (earlier !== undefined && earlier >= prefix + timeText(ownMs - this.store.sizeMs)) {
       found.unshift(earlier)
     }
@@ -132,9 +121,9 @@ class SlidingWindows extends WindowedState {
     const start = timeText(startMs)
     const cell = this.cells.at(start + keyText, key, true)
     if (value === undefined) {
-      this.#index.delete(indexPrefix(keyText) + start)
+      this.index.delete(indexPrefix(keyText) + start)
     } else if (cell.value === undefined) {
-      this.#index.add(indexPrefix(keyText) + start)
+      this.index.add(indexPrefix(keyText) + start)
       this.clock.watch(cell.storeKey)
     }
     this.cells.set(cell, value, timestampMs)

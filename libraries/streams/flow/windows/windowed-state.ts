@@ -5,6 +5,7 @@ import type { Edge, Forward, Keeper, Node, Outputs, TaskContext } from '../../gr
 import { unroundingFold } from '../../migrations/rounded-values.ts'
 import type { CommittedStore } from '../../state/committed-store.ts'
 import { CLOCK_KEY, PREFIX, TIME_BYTES, timeAt } from '../../state/layout.ts'
+import { KeyIndex } from '../../stores/key-index.ts'
 import type { Store } from '../../stores/store.ts'
 import { type Change, type Fold, StoreCache } from '../../stores/store-cache.ts'
 import { Updates } from '../updates.ts'
@@ -63,6 +64,8 @@ export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
   protected readonly cells: StoreCache
   protected readonly clock: WindowClock
   protected readonly updates: Updates
+  /** For sessions and sliding windows, those that a record can still use, by key and by time. */
+  protected readonly index: KeyIndex
   /** The windows before this time have closed at the current record. */
   protected closedMs = 0
   readonly #task: TaskContext
@@ -72,11 +75,12 @@ export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
   #expiredMs = 0
 
   constructor(task: TaskContext, store: Store, fold: F, out: Outputs) {
-    const { committed, windows, rounded } = task.load(store)
+    const { committed, windows, index, rounded } = task.load(store)
     this.#task = task
     this.store = store
     this.fold = unroundingFold(rounded, fold)
     this.cells = new StoreCache(store, committed, task.undo)
+    this.index = new KeyIndex(task.undo, index!)
     this.updates = new Updates(task, out)
     this.#final = out('final')
     const due = this.#final === undefined ? undefined : windows!.due

@@ -5,36 +5,33 @@ import { type Duration, durationMs } from '../../../client/options/duration.ts'
 import type { Store } from '../../stores/store.ts'
 import { Calendar, type CalendarUnit } from '../../time/calendar.ts'
 
+interface Lifetime {
+  /** The grace period for out-of-order records, measured in stream time. */
+  readonly graceMs: number
+  readonly retentionMs: number
+  /** Whether the program has declared `retention`. */
+  readonly hasRetention: boolean
+}
+
 /** Fixed-size windows, tumbling or hopping. Each starts at a multiple of `advanceMs`. */
-export interface TimeWindows {
+export interface TimeWindows extends Lifetime {
   readonly kind: 'time'
   readonly sizeMs: number
   readonly advanceMs: number
   /** Set for calendar windows, which differ in size and are no longer than `sizeMs`. */
   readonly calendar?: Calendar
-  /** The grace period for out-of-order records, measured in stream time. */
-  readonly graceMs: number
-  readonly retentionMs: number
-  /** Whether the program has declared `retention`. */
-  readonly hasRetention?: boolean
 }
 
 /** Windows that cover [start, start + `sizeMs`] and are aligned to the records of a key. */
-export interface SlidingWindows {
+export interface SlidingWindows extends Lifetime {
   readonly kind: 'sliding'
   readonly sizeMs: number
-  readonly graceMs: number
-  readonly retentionMs: number
-  /** Whether the program has declared `retention`. */
-  readonly hasRetention?: boolean
 }
 
 /** Windows that group the records of a key until a period of inactivity exceeds `gapMs`. */
-export interface SessionWindows {
+export interface SessionWindows extends Lifetime {
   readonly kind: 'session'
   readonly gapMs: number
-  readonly graceMs: number
-  readonly retentionMs: number
 }
 
 /** The key of a windowed result: the record key and the window bounds. */
@@ -86,8 +83,7 @@ export function hopping(
   if (advanceMs > sizeMs) {
     throw new UserError(`every (${options.every}) must not exceed the window size (${size})`)
   }
-  const graceMs = wholeMs('grace', options.grace, 0)
-  return { kind: 'time', sizeMs, advanceMs, graceMs, ...kept(options, sizeMs + graceMs) }
+  return { kind: 'time', sizeMs, advanceMs, ...lifetimeOf(options, sizeMs) }
 }
 
 /**
@@ -110,56 +106,28 @@ export function calendar(
 export function sliding(size: Duration, options: Grace): SlidingWindows {
   checkOptionNames('sliding()', options, GRACE_OPTIONS)
   const sizeMs = wholeMs('the window size', size, 1)
-  const graceMs = wholeMs('grace', options.grace, 0)
-  return { kind: 'sliding', sizeMs, graceMs, ...kept(options, sizeMs + graceMs) }
+  return { kind: 'sliding', sizeMs, ...lifetimeOf(options, sizeMs) }
 }
 
 /** Defines session windows, which end when a key has had no records for `gap`. */
 export function session(gap: Duration, options: Grace): SessionWindows {
   checkOptionNames('session()', options, GRACE_OPTIONS)
   const gapMs = wholeMs('the session gap', gap, 1)
-  const graceMs = wholeMs('grace', options.grace, 0)
-  return { kind: 'session', gapMs, graceMs, ...kept(options, gapMs + graceMs) }
+  return { kind: 'session', gapMs, ...lifetimeOf(options, gapMs) }
 }
 
 export type Windows = TimeWindows | SlidingWindows | SessionWindows
-export type Span = Pick<
-  Store,
-  | 'kind'
-  | 'sizeMs'
-  | 'lagMs'
-  | 'reachMs'
-  | 'retentionMs'
-  | 'hasRetention'
-  | 'advanceMs'
-  | 'calendar'
->
+export type Span = Pick<Store, 'kind' | 'sizeMs' | 'lagMs' | 'reachMs' | 'retentionMs'>
 
 /** Returns the properties of a store that follow from its windows. */
 export function spanOf(windows: Windows): Span {
-  const { graceMs, retentionMs } = windows
-  if (windows.kind === 'session') {
-    const { gapMs } = windows
-    return { kind: 'session', sizeMs: 0, lagMs: gapMs + graceMs, reachMs: 2 * gapMs, retentionMs }
-  }
-  const { sizeMs, hasRetention = false } = windows
-  if (windows.kind === 'sliding') {
-    const [lagMs, reachMs] = [sizeMs + graceMs, 2 * sizeMs]
-    return { kind: 'sliding', sizeMs, lagMs, reachMs, retentionMs, hasRetention }
-  }
+  const { kind, graceMs } = windows
+  if (kind === 'session')
+    return { ...windows, sizeMs: 0, lagMs: windows.gapMs + graceMs, reachMs: 2 * windows.gapMs }
+  const { sizeMs } = windows
+  if (kind === 'sliding') return { ...windows, lagMs: sizeMs + graceMs, reachMs: 2 * sizeMs }
   // The last timestamp in a time window is one less than its end.
-  const lagMs = sizeMs - 1 + graceMs
-  const { advanceMs, calendar } = windows
-  return {
-    kind: 'window',
-    sizeMs,
-    advanceMs,
-    lagMs,
-    reachMs: 0,
-    retentionMs,
-    hasRetention,
-    ...(calendar && { calendar }),
-  }
+  return { ...windows, kind: 'window', lagMs: sizeMs - 1 + graceMs, reachMs: 0 }
 }
 
 /** How far apart in time the records of a stream-stream join may be. */
@@ -187,13 +155,12 @@ export function joinBoundsOf(window: JoinWindow): JoinBounds {
   }
 }
 
-function kept(
-  { retention }: Grace,
-  leastMs: number,
-): Pick<TimeWindows, 'retentionMs' | 'hasRetention'> {
-  if (retention === undefined) return { retentionMs: Math.max(RETENTION_MS, leastMs) }
-  const retentionMs = wholeMs('retention', retention, 1)
-  if (retentionMs >= leastMs) return { retentionMs, hasRetention: true }
+function lifetimeOf({ grace, retention }: Grace, sizeMs: number): Lifetime {
+  const graceMs = wholeMs('grace', grace, 0)
+  const leastMs = sizeMs + graceMs
+  const hasRetention = retention !== undefined
+  const retentionMs = wholeMs('retention', retention ?? Math.max(RETENTION_MS, leastMs), 1)
+  if (retentionMs >= leastMs) return { graceMs, retentionMs, hasRetention }
   throw new UserError(`retention (${retention}) must cover the window and its grace period`)
 }
 
