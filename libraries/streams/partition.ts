@@ -55,26 +55,26 @@ export interface KeyNotes {
 /** What an instance records with an offset, beyond the times and the processed records. */
 export interface Notes extends MigrationNotes {
   /** The name of the table whose changelog has the topic's rows as of the offset. */
-  readonly loggedAs?: string
+  readonly loggedAs?: string | undefined
   /** For a table that is looked up, the rows that compaction removed before they were read. */
-  readonly gap?: GapNote
+  readonly gap?: GapNote | undefined
   /** The operators that releases have added to tables, and that the committer's program has. */
   readonly followers?: readonly string[] | undefined
   /** The samples of the tables that are restored with this partition, by operator name. */
-  readonly samples?: Readonly<Record<string, SampleNote>>
+  readonly samples?: Readonly<Record<string, SampleNote>> | undefined
   /** The task's encoded reports for the input topics that it writes to, one for each lane. */
-  readonly reports?: string
+  readonly reports?: string | undefined
   /** While the partition's next record waits, the time of a later record that it already has. */
-  readonly ahead?: Highest
-  readonly keys?: KeyNotes
+  readonly ahead?: Highest | undefined
+  readonly keys?: KeyNotes | undefined
   /** The defaults in the keys of the stores that are restored with this partition, by name. */
-  readonly keyDefaults?: Readonly<Record<string, KeyDefaults>>
+  readonly keyDefaults?: Readonly<Record<string, KeyDefaults>> | undefined
   /** Tells admin clients that the topic must not gain partitions. */
   readonly isPinned?: true | undefined
   /** Set until the lookups have passed the rows that a table had at the first start. */
-  readonly isFirstBacklog?: true
+  readonly isFirstBacklog?: true | undefined
   /** See `TimestampLag.isBehind`. */
-  readonly hasOldTimestamps?: true
+  readonly hasOldTimestamps?: true | undefined
 }
 
 export interface Position extends TopicPartition, Notes {

@@ -24,7 +24,6 @@ import { changelogOf } from '../graph/definition.ts'
 import { type Edge, type Node, type Part, partsOf, type RecordInfo } from '../graph/graph.ts'
 import { withPendingStores } from '../graph/stages.ts'
 import { ValueGuard } from '../graph/value-guard.ts'
-import type { StoreKind } from '../state/layout.ts'
 import { rowCodecOf } from '../stores/foreign-records.ts'
 import { entryCodec } from '../stores/pending.ts'
 import { type Store, windowedKeys } from '../stores/store.ts'
@@ -69,7 +68,7 @@ import {
   type TableOptions,
 } from './source-options.ts'
 import { type Distinct, distinct, withDeadlines } from './tables/deadlines.ts'
-import { aggregate, tableOf } from './tables/table.ts'
+import { aggregate, COUNT, tableOf } from './tables/table.ts'
 import { byWindow, listCodec, ofWindow, rowCodec, type Score, topFold } from './tables/top.ts'
 import { EVERY_UPDATE, keepEveryUpdate } from './updates.ts'
 import { aggregateSessions, type SessionFold } from './windows/session-windows.ts'
@@ -478,7 +477,7 @@ export class Flow {
       add: (node) => this.#add(node),
       guarded: (name, fold, codec) => this.#guarded(name, fold, codec),
       claim: (name) => this.#claim(name),
-      store: (name, key, value) => this.#store('table', name, key, value),
+      store: (name, key, value) => this.#store(name, key, value),
       repartition: (from, topic) => this.#repartition(from, topic),
       feedback: (topic) => this.#add(source({ ...sourceOf(topic, true, {}), isAddressed: true })),
       hasDeadLetter: (node) => deadLetterOf(new Dataflow(partsOf(this.nodes)), node) !== undefined,
@@ -520,7 +519,7 @@ export class Flow {
     if (this.#streams.has(topic.name)) throw readTwice(this.#app, topic.name)
     const node = this.#add(
       tableOf(sourceOf(topic as Topic<unknown, unknown>, false, options), {
-        ...this.#store('table', name, key, value),
+        ...this.#store(name, key, value),
         changelog: topic.name,
         isCopy: true,
       }),
@@ -535,15 +534,15 @@ export class Flow {
     keepEveryUpdate(new Dataflow(partsOf(this.nodes)))
     return withPendingStores(partsOf(this.nodes), (name, { edge, table }) => {
       const codec = entryCodec(edge?.key, edge?.value ?? table?.store?.value)
-      const store = this.#store('pending', name, table?.store?.key ?? storedJson, codec)
-      return { ...store, isPlaced: false }
+      const store = this.#store(name, table?.store?.key ?? storedJson, codec)
+      return { ...store, kind: 'pending', isPlaced: false }
     })
   }
 
   #global(name: string, topic: AnyTopic, options: TableOptions): GlobalTable<unknown, unknown> {
     const other = Object.keys(options).find((option) => option !== 'global')
     if (other !== undefined) throw new UserError(`${other} does not apply to global table ${name}`)
-    const own = this.#store('table', name, withSortedProperties(topic.key!), topic.value)
+    const own = this.#store(name, withSortedProperties(topic.key!), topic.value)
     const store = { ...own, changelog: topic.name, isCopy: true, isPlaced: false, isGlobal: true }
     this.globals.push(store)
     return queryable(globalTableOf(store), { isGlobal: true } as const)
@@ -630,7 +629,7 @@ export class Flow {
   #byKey(from: Edge) {
     const sumsOf = (input: Edge, detail: Detail = {}) => {
       return this.#sums((name, fold, codec, meaning) => {
-        const own = this.#store('table', name, keyOf(from, name), codec)
+        const own = this.#store(name, keyOf(from, name), codec)
         const store = { ...own, ...meaning, ...detail }
         return this.#tableOf(this.#addSum(aggregate(input, store, fold), fold), store.key, codec)
       }, from.value)
@@ -671,7 +670,7 @@ export class Flow {
 
   #distinct(from: Edge, name: string, options: Distinct): Edge {
     const own = {
-      ...this.#store('table', name, keyOf(from, name), storedJson),
+      ...this.#store(name, keyOf(from, name), storedJson),
       isPlaced: false,
       hasKeyPrefix: true,
       form: `the keys of distinct${options.by === undefined ? '' : ' with the results of by'}`,
@@ -683,7 +682,7 @@ export class Flow {
 
   #windowed(from: Edge, windows: AnyWindows, detail: Detail = {}) {
     return this.#sums((name, fold, codec, meaning): object => {
-      const own = this.#store('table', name, keyOf(from, name), codec)
+      const own = this.#store(name, keyOf(from, name), codec)
       const store = { ...own, ...spanOf(windows), ...meaning, ...detail }
       const made =
         windows.kind === 'time'
@@ -778,12 +777,9 @@ export class Flow {
         }
         const gathered = this.#repartition({ node: rows, port: 'results' }, topic)
         const instants = tumbling(1, { grace: 0, retention: 1 })
-        const best = this.#windowed({ ...topic, node: gathered, port: 'results' }, instants).top(
-          name,
-          count,
-          (row) => {
-            return score((row as Row).value, (row as Row).key)
-          },
+        const ofWindows = this.#windowed({ ...topic, node: gathered, port: 'results' }, instants)
+        const best = ofWindows.top(name, count, (row) =>
+          score((row as Row).value, (row as Row).key),
         )
         const results = this.#add(ofWindow({ node: nodeOf(best), port: 'final' }))
         return this.#streamOf(results, storedJson, listCodec(topic.value))
@@ -791,12 +787,12 @@ export class Flow {
     })
   }
 
-  #store(kind: StoreKind, name: string, key: AnyCodec, codec: AnyCodec): Store {
+  #store(name: string, key: AnyCodec, codec: AnyCodec): Store {
     this.#claim(name)
     const changelog = changelogOf(this.#app, name)
     const isPlaced = !('inner' in key)
     const value = storedCodecOf(codec)
-    return { kind, name, key, value, changelog, isPlaced, isCopy: false, ...FOR_EVER }
+    return { kind: 'table', name, key, value, changelog, isPlaced, isCopy: false, ...FOR_EVER }
   }
 
   #claim(name: string): void {
@@ -811,12 +807,6 @@ type Detail = Pick<Store, 'detail'>
 type Test = RecordFunction<boolean>
 type Change = RecordFunction<unknown>
 type Join = (a: unknown, b: unknown, key: unknown) => unknown
-
-const COUNT: SessionFold = {
-  init: () => 0,
-  add: (sum) => (sum as number) + 1,
-  merge: (a, b) => (a as number) + (b as number),
-}
 
 /** Maps streams and tables to their place in the topology without exposing it to user code. */
 const edges = new WeakMap<object, Edge>()

@@ -1,10 +1,8 @@
 /** The partitioners that a source can declare. The topics of a sub-topology share one. */
 import { UserError } from '../../../base/errors.ts'
-import { PARTITIONERS } from '../../client/partitioner.ts'
+import { PARTITIONERS, type PartitionerName } from '../../client/partitioner.ts'
 import { isStateful, reachable, upstreamOf } from './dataflow.ts'
 import type { Node, Part, Source } from './graph.ts'
-
-export type PartitionerName = Exclude<Source['partitioner'], 'any' | undefined>
 
 /** librdkafka sends an empty key to any partition, but the state of that key needs a fixed one. */
 export function partitionBy(name: PartitionerName, key: Uint8Array, count: number): number {

@@ -1,8 +1,8 @@
+import { type PartitionerName } from '../../client/partitioner.ts'
 import { isRowCodec } from '../stores/foreign-records.ts'
 import type { Store } from '../stores/store.ts'
 import { changelogOf, type Definition } from './definition.ts'
 import type { Part } from './graph.ts'
-import type { PartitionerName } from './partitioners.ts'
 
 /** What the tasks need to know about the topics of a cluster. */
 export interface TopicFacts {

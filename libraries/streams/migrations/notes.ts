@@ -15,11 +15,10 @@ export interface MigrationNotes {
 }
 
 /** Returns the notes that every later commit of a partition must repeat. */
-export function migrationNotesOf(notes: MigrationNotes): MigrationNotes {
-  const { migrated, withEqualKeys, rounded } = notes
-  return {
-    ...(migrated && { migrated }),
-    ...(withEqualKeys && { withEqualKeys }),
-    ...(rounded && { rounded }),
-  }
+export function migrationNotesOf({
+  migrated,
+  withEqualKeys,
+  rounded,
+}: MigrationNotes): MigrationNotes {
+  return { migrated, withEqualKeys, rounded }
 }

@@ -9,7 +9,7 @@ import type { Reason } from '../doubts.ts'
 import { changelogOf, type Definition } from '../graph/definition.ts'
 import type { Position } from '../partition.ts'
 import { committedPositions } from '../predecessors.ts'
-import { TopicChangelog } from '../state/changelog.ts'
+import { type Changelog, openChangelog } from '../state/changelog.ts'
 import { FirstRows } from '../state/first-rows.ts'
 import { type Probe, ROWS_MAX, RowSample } from '../stores/row-sample.ts'
 import type { SchemaWaiter } from '../stores/schema-codecs.ts'
@@ -32,7 +32,7 @@ interface Subject {
   readonly position: Position
   readonly table: Store
   readonly probes: readonly Probe[]
-  readonly changelog: TopicChangelog
+  readonly changelog: Changelog
   readonly rows: FirstRows
 }
 
@@ -80,7 +80,7 @@ async function subjectsOf(
     const { name, isCopy } = table
     const source = isCopy ? { name, changelog: changelogOf(app.name, name) } : sourceOf(table)
     if (!exists(source.changelog)) continue
-    const changelog = await TopicChangelog.open(cluster, source, partition, async () => {})
+    const changelog = await openChangelog(cluster, source, partition)
     const probes = noted.flatMap((one) => (one.table === table ? [one.probe] : []))
     subjects.push({ position, table, probes, changelog, rows: new FirstRows(changelog, ROWS_MAX) })
   }

@@ -23,7 +23,7 @@ import type { Reason } from '../doubts.ts'
 import { outOfRange } from '../error-messages.ts'
 import { metadataOf, progressIn, transactionalIdIn } from '../offset-metadata.ts'
 import { keyOf, type Output, type Position, type TopicPartition } from '../partition.ts'
-import { TopicChangelog } from '../state/changelog.ts'
+import { openChangelog } from '../state/changelog.ts'
 import { StateError } from '../state-error.ts'
 import type { Outline } from './outline.ts'
 
@@ -80,7 +80,7 @@ export class Checkpoints {
   read(isComplete = false): Promise<void> {
     const reading = this.#reading.then(async () => {
       const source = { name: this.topic, changelog: this.topic }
-      const changelog = await TopicChangelog.open(this.#cluster, source, 0, async () => {})
+      const changelog = await openChangelog(this.#cluster, source, 0)
       const end = await (isComplete ? changelog.end() : changelog.stableEnd())
       for await (const { changes, offset } of changelog.read(this.#readTo, end)) {
         for (const [key, kept] of changes) {

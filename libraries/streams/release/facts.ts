@@ -17,7 +17,7 @@ import type { Truncation } from '../../client/fetcher.ts'
 import { changelogOf, type Definition } from '../graph/definition.ts'
 import { keyOf, type Position } from '../partition.ts'
 import { committedPositions } from '../predecessors.ts'
-import { stateFetcher, TopicChangelog } from '../state/changelog.ts'
+import { openChangelog, stateFetcher } from '../state/changelog.ts'
 import { RecordQueue } from '../tasks/record-queue.ts'
 import { isWatermark } from '../time/reports.ts'
 import { stampOf } from '../time/stamp-headers.ts'
@@ -139,7 +139,7 @@ export async function entriesOf(cluster: Cluster, topic: string, partition = 0) 
   const found = new Map<string, string>()
   if (!(await exists(cluster, topic))) return found
   const source = { name: topic, changelog: topic }
-  const changelog = await TopicChangelog.open(cluster, source, partition, async () => {})
+  const changelog = await openChangelog(cluster, source, partition)
   for await (const { changes } of changelog.read(await changelog.start(), await changelog.end())) {
     for (const [key, kept] of changes) {
       if (kept === null) found.delete(key)

@@ -114,10 +114,9 @@ export class StoredTopology {
     for (const key of stored[CHECKPOINTS]?.isRemoved ? this.#stored.keys() : [])
       if (key.startsWith(PLACEMENT_NOTE)) this.#notes.set(key, '')
     if (hasRun || hasProgress) this.#noteLostInput(stored, next)
-    this.#noteFirstCounts(positions)
     this.topology = {
       ...next,
-      ...this.#startsOf(stored, positions),
+      ...this.#noteStarts(stored, positions),
       ...(hasState(app) && { [CHECKPOINTS]: CHECKPOINT_STORE }),
     }
     this.#followers = app.flow.nodes.flatMap((node) =>
@@ -158,39 +157,24 @@ export class StoredTopology {
     }
   }
 
-  #noteFirstCounts(positions: readonly Position[]): void {
+  /** Notes the partition counts of new streams. Returns the streams that begin at their end. */
+  #noteStarts(stored: Topology, positions: readonly Position[]): Topology {
+    const starts: Record<string, OperatorState> = {}
     for (const topic of inputsOf(this.#app).filter((one) => this.#isStream(one))) {
       const hasStarted = positions.some((position) => position.topic === topic)
-      if (hasStarted && this.noteOf(firstCountKeyOf(topic)) !== undefined) continue
-      this.#notes.set(firstCountKeyOf(topic), String(this.#cluster.known(topic)!.partitions.length))
+      const [key, id] = [firstCountKeyOf(topic), startIdOf(topic)]
+      const known = hasStarted ? (stored[id]?.partitionCount ?? this.noteOf(key)) : undefined
+      const partitionCount = Number(known ?? this.#cluster.known(topic)!.partitions.length)
+      this.#notes.set(key, String(partitionCount))
+      if (startAtOf(this.#app, topic) !== 'latest') continue
+      starts[id] = { form: 'a start at the end', keys: topic, partitionCount }
     }
+    return starts
   }
 
   /** Whether a partition was added after the application had first read its topic. */
   wasAdded({ topic, partition }: TopicPartition): boolean {
     return partition >= Number(this.noteOf(firstCountKeyOf(topic)) ?? Infinity)
-  }
-
-  /** Notes the partitions that begin at their end, as those that are added later must not. */
-  #startsOf(stored: Topology, positions: readonly Position[]): Topology {
-    const starts: Record<string, OperatorState> = {}
-    for (const topic of inputsOf(this.#app)) {
-      if (startAtOf(this.#app, topic) !== 'latest') continue
-      const hasStarted = positions.some((position) => position.topic === topic)
-      const known = hasStarted ? stored[startIdOf(topic)]?.partitionCount : undefined
-      const partitionCount = known ?? this.#cluster.known(topic)!.partitions.length
-      starts[startIdOf(topic)] = { form: 'a start at the end', keys: topic, partitionCount }
-    }
-    return starts
-  }
-
-  /** Returns where to begin in a partition for which the application has no offset. */
-  startOf({ topic, partition }: TopicPartition): ReturnType<typeof startAtOf> {
-    const startAt = startAtOf(this.#app, topic)
-    const isAdded = partition >= (this.topology[startIdOf(topic)]?.partitionCount ?? Infinity)
-    return this.wasAdded({ topic, partition }) || (startAt === 'latest' && isAdded)
-      ? 'earliest'
-      : startAt
   }
 
   /** Returns a position as this program commits it. */

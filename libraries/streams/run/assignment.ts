@@ -10,7 +10,7 @@ import type { Holder } from '../../client/group/membership.ts'
 import { lostTopic } from '../error-messages.ts'
 import { DRAIN_MS_MAX } from '../flow/calls/lanes.ts'
 import { expireCopy } from '../flow/windows/windowed-state.ts'
-import { hasState, inputsOf } from '../graph/definition.ts'
+import { hasState, inputsOf, startAtOf } from '../graph/definition.ts'
 import { topicsOf } from '../graph/graph.ts'
 import { internalTopicsOf } from '../graph/topics.ts'
 import { migrate } from '../migrations/migrate.ts'
@@ -20,7 +20,7 @@ import { keyOf, type Output, type Position, type TopicPartition } from '../parti
 import { committedPositions } from '../predecessors.ts'
 import { type Found, recreatedInput } from '../release/checkpoints.ts'
 import { loadStores, type StoreAccess } from '../release/task-stores.ts'
-import { type Changelog, isEmpty, TopicChangelog } from '../state/changelog.ts'
+import { type Changelog, isEmpty, openChangelog } from '../state/changelog.ts'
 import type { StoreSource } from '../state/committed-store.ts'
 import { StateDirectories } from '../state/state-directories.ts'
 import { StoreCopies } from '../state/store-copies.ts'
@@ -144,7 +144,8 @@ export class Assignment implements Holder, CommitListener {
     const isUnread =
       this.#recreated.has(keyOf(found)) || (topology.wasAdded(found) && checkpoints.isUnread(found))
     const { offset, metadata } = isUnread ? { offset: 0, metadata: '' } : found
-    const from = offset ?? (await this.fetcher.startOf(found, topology.startOf(found)))
+    const startAt = topology.wasAdded(found) ? 'earliest' : startAtOf(app, topic)
+    const from = offset ?? (await this.fetcher.startOf(found, startAt))
     const position = { topic, partition, offset: from, ...progressIn(metadata) }
     const { facts } = topics
     const access: StoreAccess = {
@@ -291,7 +292,7 @@ export class Assignment implements Holder, CommitListener {
   #changelog(source: StoreSource, partition: number): Promise<Changelog> {
     const { app, cluster } = this.#run
     const owner = app.flow.nodes.find(({ store }) => store?.name === source.name)
-    return TopicChangelog.open(cluster, source, partition, async () => {
+    return openChangelog(cluster, source, partition, async () => {
       // A query must not end the transaction of the store's owner, so its copy waits for that.
       if (owner === undefined) return
       const inputs = topicsOf(app.flow.partOf(owner))

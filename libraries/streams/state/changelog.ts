@@ -23,6 +23,8 @@ export interface Changelog {
   start(): Promise<number>
   /** Returns the end offset, including transactions whose commit markers may still be missing. */
   end(): Promise<number>
+  /** Returns the last stable offset, up to which reading waits for no transaction. */
+  stableEnd(): Promise<number>
   /** Returns the age after which a copy of the store may need tombstones that are gone. */
   copyAgeMsMax(): Promise<number>
   /** Reads the committed changes between two offsets. */
@@ -37,70 +39,25 @@ const CHANGES_MAX = 1024
 const TOMBSTONE_MS = 86_400_000
 const USABLE_FRACTION = 23 / 24
 
-export class TopicChangelog implements Changelog {
-  readonly name: string
-  readonly id: string
-  readonly #cluster: Cluster
-  readonly #source: StoreSource
-  readonly #partition: number
-  readonly #onStalled: () => Promise<void>
-  /** A read_uncommitted consumer. */
-  readonly #all: Fetcher
+/**
+ * `onStalled` is called repeatedly while an open transaction blocks reading, and may end that
+ * transaction. Like the methods of the result, this throws KafkaError and ClientError.
+ */
+export async function openChangelog(
+  cluster: Cluster,
+  source: StoreSource,
+  partition: number,
+  onStalled?: () => Promise<void>,
+): Promise<Changelog> {
+  const { changelog: name, storeKey = (key: string) => key, accepts, rewrite, onGap } = source
+  const { clusterId, topics } = await cluster.metadata([name])
+  check(topics[0]!.errorCode, name)
+  const uncommitted = new Fetcher(cluster, { startAt: 'earliest' })
+  const end = () => uncommitted.offset(name, partition, 'latest')
 
-  private constructor(
-    cluster: Cluster,
-    source: StoreSource,
-    place: { readonly partition: number; readonly id: string },
-    onStalled: () => Promise<void>,
-  ) {
-    this.name = source.changelog
-    this.id = place.id
-    this.#cluster = cluster
-    this.#source = source
-    this.#partition = place.partition
-    this.#onStalled = onStalled
-    this.#all = new Fetcher(cluster, { startAt: 'earliest' })
-  }
-
-  /**
-   * Opens a changelog. `onStalled` is called repeatedly while an open transaction blocks reading,
-   * and may end that transaction. Like the other methods, this throws KafkaError and ClientError.
-   */
-  static async open(
-    cluster: Cluster,
-    source: StoreSource,
-    partition: number,
-    onStalled: () => Promise<void>,
-  ): Promise<TopicChangelog> {
-    const { clusterId, topics } = await cluster.metadata([source.changelog])
-    check(topics[0]!.errorCode, source.changelog)
-    const id = `${clusterId}/${topics[0]!.topicId}${source.form ?? ''}`
-    return new TopicChangelog(cluster, source, { partition, id }, onStalled)
-  }
-
-  start(): Promise<number> {
-    return this.#all.offset(this.name, this.#partition, 'earliest')
-  }
-
-  end(): Promise<number> {
-    return this.#all.offset(this.name, this.#partition, 'latest')
-  }
-
-  /** Returns the last stable offset, up to which reading waits for no transaction. */
-  stableEnd(): Promise<number> {
-    const consumer = new Fetcher(this.#cluster, { startAt: 'earliest', isolation: 'committed' })
-    return consumer.offset(this.name, this.#partition, 'latest')
-  }
-
-  async copyAgeMsMax(): Promise<number> {
-    const setting = await topicSetting(this.#cluster, this.name, 'delete.retention.ms')
-    return USABLE_FRACTION * Number(setting ?? TOMBSTONE_MS)
-  }
-
-  async *read(from: number, to: number): AsyncGenerator<Changes> {
-    const { storeKey = (key: string) => key, accepts, rewrite, onGap } = this.#source
-    const consumer = stateFetcher(this.#cluster, WAIT_MS)
-    await consumer.assign([{ topic: this.name, partition: this.#partition, offset: from }])
+  async function* read(from: number, to: number): AsyncGenerator<Changes> {
+    const consumer = stateFetcher(cluster, WAIT_MS)
+    await consumer.assign([{ topic: name, partition, offset: from }])
     let count = 0
     for (let offset = from; offset < to;) {
       let changes: StoredChange[] = []
@@ -119,11 +76,23 @@ export class TopicChangelog implements Changelog {
         }
       }
       const next = Math.min(to, consumer.positions()[0]!.offset)
-      if (next === offset) await this.#onStalled()
+      if (next === offset) await onStalled?.()
       offset = next
       yield { changes, offset }
     }
-    if (onGap !== undefined && count < to - from && (await this.end()) > to) onGap()
+    if (onGap !== undefined && count < to - from && (await end()) > to) onGap()
+  }
+
+  return {
+    name,
+    id: `${clusterId}/${topics[0]!.topicId}${source.form ?? ''}`,
+    start: () => uncommitted.offset(name, partition, 'earliest'),
+    end,
+    stableEnd: () => stateFetcher(cluster).offset(name, partition, 'latest'),
+    copyAgeMsMax: async () =>
+      USABLE_FRACTION *
+      Number((await topicSetting(cluster, name, 'delete.retention.ms')) ?? TOMBSTONE_MS),
+    read,
   }
 }
 

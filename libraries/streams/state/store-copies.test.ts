@@ -19,6 +19,7 @@ describe('libraries/streams/state/store-copies', () => {
       id: 'one',
       start: async () => 0,
       end: async () => records.length,
+      stableEnd: async () => records.length,
       copyAgeMsMax: async () => TOMBSTONE_MS,
       async *read(from, to) {
         const latest = new Map(records.slice(from, to).map((one) => [one.key, one]))

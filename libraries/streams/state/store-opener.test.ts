@@ -44,6 +44,8 @@ class FakeChangelog implements Changelog {
     return this.records.length
   }
 
+  readonly stableEnd = () => this.end()
+
   async copyAgeMsMax(): Promise<number> {
     return 23 * HOUR_MS
   }

@@ -38,17 +38,11 @@ export class Drops {
     return this.#counts.values()
   }
 
-  add(operator: string, reason: DropReason, count = 1): void {
-    const key = `${operator} ${reason}`
-    const known = this.#counts.get(key)
-    const entry = known ?? { operator, reason, count: 0, loggedCount: 0 }
-    entry.count += count
-    if (known === undefined) {
-      this.#counts.set(key, entry)
-      this.#write(entry)
-    } else {
-      this.#timer ??= this.#clock.after(LOG_EVERY_MS, () => this.#writeAll())
-    }
+  add(operator: string, reason: DropReason): void {
+    const create = () => ({ operator, reason, count: 0, loggedCount: 0 })
+    const entry = this.#counts.getOrInsertComputed(`${operator} ${reason}`, create)
+    if (++entry.count === 1) this.#write(entry)
+    else this.#timer ??= this.#clock.after(LOG_EVERY_MS, () => this.#writeAll())
   }
 
   close(): void {

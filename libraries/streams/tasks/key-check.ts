@@ -5,14 +5,13 @@
  */
 import { UserError } from '../../../base/errors.ts'
 import { conflict } from '../../client/admin/stream-apps.ts'
-import { crc32 } from '../../client/partitioner.ts'
+import { crc32, type PartitionerName } from '../../client/partitioner.ts'
 import { type Codec, encodeText } from '../../client/topics/codec.ts'
 import { isExact } from '../../client/topics/own-key.ts'
 import type { Node, Part, Source } from '../graph/graph.ts'
 import {
   declaredIn,
   meetingRepartitioned,
-  type PartitionerName,
   partitionBy,
   statefulSourcesOf,
 } from '../graph/partitioners.ts'

@@ -18,9 +18,7 @@ import { isSamePosition, type Notes, type Output, type Position } from '../parti
 import { BadTime, failedRecord } from '../record-error.ts'
 import { changelogKey, uint32Text } from '../state/layout.ts'
 import { isRowCodec } from '../stores/foreign-records.ts'
-import type { KeyCodecCheck } from '../stores/key-codec-check.ts'
 import { lostPartOf } from '../stores/lossy-state.ts'
-import type { RowSample } from '../stores/row-sample.ts'
 import { notReadyIn } from '../stores/schema-codecs.ts'
 import type { Store } from '../stores/store.ts'
 import { type Change, decoded, keyTextOf } from '../stores/store-cache.ts'
@@ -91,10 +89,8 @@ export class Task implements StepsOwner, Worker {
   readonly #aheadMax: number
   /** The changes to restored tables that precede all other work. */
   readonly #firstSteps: ((start: Moment) => void)[] = []
-  /** The samples of each table's rows, and the input with whose offset they are noted. */
-  readonly #samples = new Map<Node, { input: Input; samples: readonly RowSample[] }>()
-  /** The check of each store's key codec, and the input with whose offset it is noted. */
-  readonly #codecChecks = new Map<Node, { input: Input; check: KeyCodecCheck }>()
+  /** The checks of each store, and the input with whose offset they are noted. */
+  readonly #checks = new Map<Node, { input: Input } & Pick<LoadedStore, 'samples' | 'keyCheck'>>()
   /** Whether an operator's time has advanced since the last commit. */
   #hasTimePassed = false
   /** Whether the task has done more than follow watermarks since then, or a tick has passed. */
@@ -152,8 +148,7 @@ export class Task implements StepsOwner, Worker {
     for (const node of plan.part.stores) {
       const { seed, backfill, samples = [], keyCheck } = loaded.get(node.store!.name)!
       const input = inputs.find(({ topic }) => topic === node.store!.changelog) ?? inputs[0]!
-      if (samples.length > 0) this.#samples.set(node, { input, samples })
-      if (keyCheck !== undefined) this.#codecChecks.set(node, { input, check: keyCheck })
+      this.#checks.set(node, { input, samples, keyCheck })
       if (seed !== undefined) this.#log(node.store!, seed.splice(0))
       if (backfill !== undefined)
         this.#firstSteps.push((start) => this.#backfill(node, backfill, start))
@@ -421,29 +416,26 @@ export class Task implements StepsOwner, Worker {
 
   /** Returns what to commit with the offset of an input. */
   #notesOf(input: Input, { reports }: Notes): Notes {
-    let notes: Notes = migrationNotesOf(input.committed)
     const table = input.nodes[0]!.store
-    if (reports !== undefined && input === this.inputs[0]) notes = { ...notes, reports }
-    const keys = this.#deps.keyChecks.get(input.topic)?.notes
-    if (keys !== undefined) notes = { ...notes, keys }
-    if (input.gap !== undefined) notes = { ...notes, gap: input.gap.note }
-    if (input.timestamps.isBehind) notes = { ...notes, hasOldTimestamps: true }
-    if (input.ahead !== undefined) notes = { ...notes, ahead: input.ahead }
-    if (table !== undefined && this.#deps.topics.backupOf(table) !== undefined) {
-      notes = { ...notes, loggedAs: table.name }
+    const checks = [...this.#checks.values()].filter((one) => one.input === input)
+    const samples = checks
+      .flatMap((one) => one.samples ?? [])
+      .map((one) => [one.probe.name, one.note])
+    const defaults = checks.flatMap(({ keyCheck: one }) =>
+      one?.note ? [[one.store.name, one.note]] : [],
+    )
+    return {
+      ...migrationNotesOf(input.committed),
+      reports: input === this.inputs[0] ? reports : undefined,
+      keys: this.#deps.keyChecks.get(input.topic)?.notes,
+      gap: input.gap?.note,
+      ahead: input.ahead,
+      hasOldTimestamps: input.timestamps.isBehind || undefined,
+      loggedAs: table && this.#deps.topics.backupOf(table) && table.name,
+      isFirstBacklog: this.#isInFirstBacklog(input) || undefined,
+      samples: samples.length > 0 ? Object.fromEntries(samples) : undefined,
+      keyDefaults: defaults.length > 0 ? Object.fromEntries(defaults) : undefined,
     }
-    if (this.#isInFirstBacklog(input)) notes = { ...notes, isFirstBacklog: true }
-    for (const one of this.#samples.values()) {
-      if (one.input !== input) continue
-      const samples = Object.fromEntries(one.samples.map(({ probe, note }) => [probe.name, note]))
-      notes = { ...notes, samples: { ...notes.samples, ...samples } }
-    }
-    for (const { input: owner, check } of this.#codecChecks.values()) {
-      const note = owner === input ? check.note : undefined
-      if (note)
-        notes = { ...notes, keyDefaults: { ...notes.keyDefaults, [check.store.name]: note } }
-    }
-    return notes
   }
 
   /** Whether lookups can still precede a row that an input's table had at the first start. */
@@ -484,9 +476,9 @@ export class Task implements StepsOwner, Worker {
       steps.undo.begin()
       const changes = this.#operators.keepers.get(node)!.take()
       const topic = this.#log(store, changes)
-      for (const sample of this.#samples.get(node)?.samples ?? []) sample.update(changes)
-      const { check } = this.#codecChecks.get(node) ?? {}
-      if (check !== undefined) changes.every(({ storeKey }) => check.add(storeKey))
+      const { samples = [], keyCheck } = this.#checks.get(node)!
+      for (const sample of samples) sample.update(changes)
+      if (keyCheck !== undefined) changes.every(({ storeKey }) => keyCheck.add(storeKey))
       const lostPart = lostPartOf(store, changes)
       if (lostPart !== undefined) {
         const text =

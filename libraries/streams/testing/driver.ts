@@ -18,6 +18,7 @@ import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import type { ConsumedRecord, FetchedBatches } from '../../client/fetched-batches.ts'
 import type { Log, LogFields } from '../../client/observe/log.ts'
 import { type Duration, durationMs } from '../../client/options/duration.ts'
+import { type PartitionerName } from '../../client/partitioner.ts'
 import type { ProducerRecord } from '../../client/producer-record.ts'
 import type { Topic } from '../../client/topics/topic.ts'
 import type { App } from '../app.ts'
@@ -29,12 +30,7 @@ import {
   needsChangelog,
   startAtOf,
 } from '../graph/definition.ts'
-import {
-  declaredIn,
-  type PartitionerName,
-  partitionBy,
-  placedTopicsOf,
-} from '../graph/partitioners.ts'
+import { declaredIn, partitionBy, placedTopicsOf } from '../graph/partitioners.ts'
 import { ROW_BYTES_MIN, rowTopicsOf } from '../graph/topics.ts'
 import { checkRounded } from '../migrations/rounded-state.ts'
 import type { Position } from '../partition.ts'

@@ -11,15 +11,11 @@ import { conflict } from '../../client/admin/stream-apps.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import { BatchReader, type FetchedBatches } from '../../client/fetched-batches.ts'
 import { Fetcher } from '../../client/fetcher.ts'
+import { PARTITIONER_NAMES, type PartitionerName } from '../../client/partitioner.ts'
 import { ownKeyOf } from '../../client/topics/own-key.ts'
 import { operatorOf } from '../doubts.ts'
 import { type Node, type Part, type Source, topicsOf } from '../graph/graph.ts'
-import {
-  declaredIn,
-  type PartitionerName,
-  partitionBy,
-  statefulSourcesOf,
-} from '../graph/partitioners.ts'
+import { declaredIn, partitionBy, statefulSourcesOf } from '../graph/partitioners.ts'
 import { StateError } from '../state-error.ts'
 import { remedyOf, wrongPartition } from '../tasks/key-check.ts'
 import { PlacedState, type PlacementDeps, type StoredNotes } from './placed-state.ts'
@@ -29,7 +25,6 @@ const SAMPLE_KEYS = 12
 const SAMPLE_BYTES = 32 * 1024
 const SAMPLE_POLLS = 3
 const INFERRED: readonly PartitionerName[] = ['java', 'librdkafka']
-const KNOWN: readonly PartitionerName[] = [...INFERRED, 'kafkajs-legacy']
 
 /** The partition of each sampled key. */
 type Sample = Map<string, number>
@@ -83,7 +78,7 @@ export class PartitionerChoice {
       return
     }
     if (this.isDecided) return
-    const name = await this.#fitting([...this.#state.noted, ...this.#noted(), ...KNOWN])
+    const name = await this.#fitting([...this.#state.noted, ...this.#noted(), ...PARTITIONER_NAMES])
     // A fetched record may have decided meanwhile.
     if (this.isDecided) return
     this.name = name

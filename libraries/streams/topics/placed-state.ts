@@ -11,17 +11,13 @@ import { bytesOf } from '../../../base/byte-text.ts'
 import { lookUpRanges } from '../../client/admin/offset-lookup.ts'
 import { remoteRequests } from '../../client/admin/requests.ts'
 import type { Cluster } from '../../client/cluster.ts'
+import { type PartitionerName } from '../../client/partitioner.ts'
 import { recordsOfBlock } from '../flow/joins/join-blocks.ts'
 import { upstreamOf } from '../graph/dataflow.ts'
 import type { Definition } from '../graph/definition.ts'
 import type { Node, Part } from '../graph/graph.ts'
-import {
-  declaredIn,
-  meetingRepartitioned,
-  type PartitionerName,
-  partitionBy,
-} from '../graph/partitioners.ts'
-import { TopicChangelog } from '../state/changelog.ts'
+import { declaredIn, meetingRepartitioned, partitionBy } from '../graph/partitioners.ts'
+import { openChangelog } from '../state/changelog.ts'
 import { CLOCK_KEY, PREFIX, UINT32_BYTES, uint32At } from '../state/layout.ts'
 import { querySourceOf, rewriterOf } from '../stores/foreign-records.ts'
 import type { SchemaWaiter } from '../stores/schema-codecs.ts'
@@ -103,7 +99,7 @@ export class PlacedState {
       const isMisplaced = (key: string) =>
         partitionBy(partitioner, bytesOf(key), ranges.length) !== partition
       const misplaced = new Set<string>()
-      const log = await TopicChangelog.open(cluster, source, partition, async () => {})
+      const log = await openChangelog(cluster, source, partition)
       for await (const { changes } of log.read(earliest, await log.stableEnd())) {
         for (const [key, kept] of changes) {
           if (kept === null) misplaced.delete(key)

@@ -11,7 +11,7 @@ import type { Probe } from '../../stores/row-sample.ts'
 import type { Store } from '../../stores/store.ts'
 import type { Fold } from '../../stores/store-cache.ts'
 import { map, probeOf, textOfIdentity } from '../operators.ts'
-import { aggregate } from '../tables/table.ts'
+import { aggregate, COUNT } from '../tables/table.ts'
 import {
   changeCodec,
   changesOf,
@@ -124,12 +124,6 @@ export function streamJoins(wiring: Wiring, left: Edge) {
     }
   }
   return { join: method('join'), leftJoin: method('leftJoin'), outerJoin: method('outerJoin') }
-}
-
-const COUNT: GroupFold = {
-  init: () => 0,
-  add: (sum) => (sum as number) + 1,
-  subtract: (sum) => (sum as number) - 1,
 }
 
 /** Returns the methods of a table that group it or join it with another. */

@@ -25,6 +25,13 @@ export interface RowChange {
   readonly after: unknown
 }
 
+export const COUNT = {
+  init: () => 0,
+  add: (sum: unknown) => (sum as number) + 1,
+  subtract: (sum: unknown) => (sum as number) - 1,
+  merge: (a: unknown, b: unknown) => (a as number) + (b as number),
+}
+
 export class Rows implements Keeper {
   readonly #cells: StoreCache
   readonly #updates: Updates

@@ -46,7 +46,7 @@ export function expireCopy(store: Store, rows: CommittedStore): void {
 
 /** Throws UserError if a query would lack windows only because of the default retention. */
 export function checkRetained(store: Store, rows: CommittedStore, fromMs: number): void {
-  if (store.hasRetention !== false) return
+  if (store.hasRetention !== false || store.kind === 'session') return
   const expiredMs = committedExpiryOf(store, rows)
   if (expiredMs <= Math.max(0, fromMs)) return
   throw new UserError(
