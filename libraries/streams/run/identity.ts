@@ -3,18 +3,12 @@
  * after a restart on the same host. It is stored in ROOT/APP/processes/N.json, using the first N
  * that no running process has locked.
  */
-import type { Disk, DiskLock } from '../../../base/disk.ts'
+import type { DiskLock } from '../../../base/disk.ts'
 import { StorageError } from '../../../base/errors.ts'
-import type { Random } from '../../../base/random.ts'
 import type { TopicPartition } from '../partition.ts'
-import { releaseLock } from '../state/state-directories.ts'
+import { releaseLock, type StateDirectoriesDeps } from '../state/state-directories.ts'
 
-export interface IdentityDeps {
-  readonly disk: Disk
-  readonly random: Random
-  /** The root state directory, shared by all applications. */
-  readonly root: string
-  readonly app: string
+export interface IdentityDeps extends Omit<StateDirectoriesDeps, 'clock'> {
   /** The host name. A copy of the state directory on another host gets a new identity. */
   readonly host: string
 }

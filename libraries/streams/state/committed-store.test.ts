@@ -10,7 +10,7 @@ import { SimRandom } from '../../../base/sim/random.ts'
 import { SEED } from '../../../base/testing/test-run.ts'
 import { VirtualClock } from '../testing/virtual-clock.ts'
 import type { CommittedStore, KeyRange, StoredValue } from './committed-store.ts'
-import { DiskStore, MemoryLimit, readPosition } from './disk-store.ts'
+import { DiskStore, readPosition } from './disk-store.ts'
 import { MemoryStore } from './memory-store.ts'
 
 const CHANGELOG = 'a-topic'
@@ -31,7 +31,7 @@ async function openDisk(stores: KvStores, directory: string): Promise<DiskStore>
   const deps = {
     kv,
     clock: new VirtualClock(0),
-    memory: new MemoryLimit(MEMORY_BYTES),
+    memoryBytes: () => MEMORY_BYTES,
     onLost: (error: unknown) => assert.fail(String(error)),
     onClosed: () => {},
   }
@@ -165,7 +165,7 @@ describe('libraries/streams/state', () => {
     const sim = new SimKvStores(new SimRandom('rest'))
     const [kv, clock] = [await sim.open('/rest'), new VirtualClock(0)]
     const onLost = (error: unknown) => assert.fail(String(error))
-    const deps = { kv, clock, memory: new MemoryLimit(1e7), onLost, onClosed: () => {} }
+    const deps = { kv, clock, memoryBytes: () => 1e7, onLost, onClosed: () => {} }
     const store = new DiskStore(deps, { changelog: CHANGELOG, offset: 0 })
     const changes = new Map(Array.from({ length: 500 }, (_, key) => [`${key}`, kept('')]))
     const onDisk: unknown[] = []

@@ -30,24 +30,11 @@ export interface DiskPosition {
   readonly atMs: number
 }
 
-/** A memory budget that is divided equally among the stores of an application. */
-export class MemoryLimit {
-  readonly #bytes: number
-  /** The open stores. */
-  readonly stores = new Set<unknown>()
-
-  constructor(bytes: number) {
-    this.#bytes = bytes
-  }
-
-  /** Returns the budget of one store, in bytes. */
-  readonly share = (): number => this.#bytes / Math.max(1, this.stores.size)
-}
-
 export interface DiskStoreDeps {
   readonly kv: Kv
   readonly clock: Clock
-  readonly memory: MemoryLimit
+  /** Returns the store's share of the application's memory budget. */
+  readonly memoryBytes: () => number
   /** Called on an I/O error or corruption, after which the store's contents cannot be trusted. */
   readonly onLost: (error: unknown) => void
   readonly onClosed: () => void
@@ -105,13 +92,12 @@ export class DiskStore implements CommittedStore {
     this.#deps = deps
     this.#changelog = changelog
     this.#offset = offset
-    this.#hot = new HotKeys(deps.memory.share)
-    deps.memory.stores.add(this)
+    this.#hot = new HotKeys(deps.memoryBytes)
     this.#scheduleTouch()
   }
 
   get cacheBytes(): number {
-    return this.#deps.memory.share()
+    return this.#deps.memoryBytes()
   }
 
   get isLost(): boolean {
@@ -242,7 +228,6 @@ export class DiskStore implements CommittedStore {
     while (this.#writing !== undefined) await this.#writing
     this.#rest?.cancel()
     this.#isLost = true
-    this.#deps.memory.stores.delete(this)
     try {
       await this.#deps.kv.close()
     } catch (error) {
@@ -261,7 +246,7 @@ export class DiskStore implements CommittedStore {
   }
 
   get #isWritable(): boolean {
-    return this.#isLost || this.#waitingBytes <= this.#deps.memory.share()
+    return this.#isLost || this.#waitingBytes <= this.#deps.memoryBytes()
   }
 
   /** Whether a key is in the expired range that has not yet been deleted from disk. */

@@ -14,6 +14,7 @@ export interface StateDirectoriesDeps {
   readonly disk: Disk
   readonly clock: Clock
   readonly random: Random
+  /** The root state directory, shared by all applications. */
   readonly root: string
   readonly app: string
 }

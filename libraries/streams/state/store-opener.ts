@@ -14,7 +14,7 @@ import { logOnce } from '../log-once.ts'
 import { StateError } from '../state-error.ts'
 import type { Changelog } from './changelog.ts'
 import { type CommittedStore, type StoreSource, UNCOMMITTED } from './committed-store.ts'
-import { type DiskPosition, DiskStore, MemoryLimit, readPosition } from './disk-store.ts'
+import { type DiskPosition, DiskStore, readPosition } from './disk-store.ts'
 import { MemoryStore } from './memory-store.ts'
 import type { StateDirectories, StateDirectory } from './state-directories.ts'
 
@@ -55,7 +55,6 @@ interface Found {
 
 export class StoreOpener {
   readonly #deps: StoreOpenerDeps
-  readonly #memory = new MemoryLimit(MEMORY_BYTES)
   readonly #losses = new Map<string, number>()
   /** Logs a message once per process rather than once per partition. */
   readonly #log: Log
@@ -150,7 +149,7 @@ export class StoreOpener {
         {
           kv,
           clock: this.#deps.clock,
-          memory: this.#memory,
+          memoryBytes: () => MEMORY_BYTES / Math.max(1, this.#open.size),
           onLost: (error) => {
             this.#lose(opening, error)
             if (isOpen) this.#deps.onLost()

@@ -6,8 +6,10 @@ import { durationMs } from '../../../client/options/duration.ts'
 import type { Codec } from '../../../client/topics/codec.ts'
 import { inheritDigits } from '../../../client/topics/decimals.ts'
 import type { Topic } from '../../../client/topics/topic.ts'
+import { type Node } from '../../graph/graph.ts'
 import { unrounded } from '../../migrations/rounded-values.ts'
 import type { Output } from '../../partition.ts'
+import { type Store } from '../../stores/store.ts'
 import { decoded } from '../../stores/store-cache.ts'
 import type { Moment } from '../../time/stamp.ts'
 import type { KeyTimer, SendOptions, State } from './each-types.ts'
@@ -17,9 +19,7 @@ const SEND_OPTIONS: OptionNames<SendOptions> = { headers: true, timestampMs: tru
 /** What an attempt needs to know about its handler. */
 export interface Handler {
   readonly name: string
-  readonly codec: Codec<unknown> | undefined
-  readonly hasTimers: boolean
-  readonly hasStream: boolean
+  readonly spec: { state: Store | undefined; timers: Node | undefined; hasStream: boolean }
   /** See `LoadedStore.rounded`. */
   readonly rounded: readonly number[] | undefined
   stateOf(id: string): string | undefined
@@ -98,9 +98,9 @@ export class Attempt {
   }
 
   setTimer(dueMs: number | null): void {
-    const { name, hasTimers } = this.#handler
+    const { name, spec } = this.#handler
     this.#expectRunning('timer')
-    if (!hasTimers) throw new Error(`${name} has no timers; add the option onTimer`)
+    if (!spec.timers) throw new Error(`${name} has no timers; add the option onTimer`)
     if (dueMs !== null && !(Number.isFinite(dueMs) && dueMs >= 0)) {
       throw new RangeError(`a timer needs a time in milliseconds since 1970, not ${dueMs}`)
     }
@@ -126,9 +126,9 @@ export class Attempt {
   }
 
   emit(value: unknown): void {
-    const { name, hasStream } = this.#handler
+    const { name, spec } = this.#handler
     this.#expectRunning('emit')
-    if (!hasStream)
+    if (!spec.hasStream)
       throw new Error(`${name} has no stream; add an option such as { emits: json() }`)
     this.emitted.push([inheritDigits(value, this.value, this.#state), this.moment.deferred()])
   }
@@ -141,9 +141,9 @@ export class Attempt {
   }
 
   #codec(): Codec<unknown> {
-    const { name, codec } = this.#handler
+    const { name, spec } = this.#handler
     this.#expectRunning('state')
-    if (codec !== undefined) return codec
+    if (spec.state !== undefined) return spec.state.value
     throw new Error(`${name} has no state store; add an option such as { state: json<number>() }`)
   }
 

@@ -76,7 +76,7 @@ describe('libraries/streams/flow/calls', () => {
     assert.equal(bench.lines.length, 1)
     assert.match(bench.lines[0]!, /^streams\.handler_slow work .* names-0 offset 1 .*3\d s/)
     assert.deepEqual(done, [0, 2])
-    assert.deepEqual(bench.tasks.take()?.positions, [
+    assert.deepEqual(JSON.parse(JSON.stringify(bench.tasks.take()?.positions)), [
       { ...place, offset: 1, timeMs: 0, reachedMs: 0 },
     ])
     bench.tasks.close()

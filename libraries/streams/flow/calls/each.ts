@@ -65,9 +65,6 @@ const GAP_REPEATS_MAX = 1_000_000
 /** The state and timers of one handler in one task. */
 class Keys implements Handler, Keeper {
   readonly name: string
-  readonly codec: Codec<unknown> | undefined
-  readonly hasTimers: boolean
-  readonly hasStream: boolean
   readonly rounded: readonly number[] | undefined
   readonly spec: EachSpec
   readonly isTimed: boolean
@@ -86,11 +83,8 @@ class Keys implements Handler, Keeper {
 
   constructor(node: Node, spec: EachSpec, task: TaskContext, forward: Forward | undefined) {
     this.#forward = forward
-    this.hasStream = spec.hasStream
     const { state, timers } = spec
     this.name = spec.policy.name
-    this.codec = state?.value
-    this.hasTimers = timers !== undefined
     this.isTimed = node.timing !== undefined
     this.spec = spec
     this.#task = task
@@ -149,8 +143,9 @@ class Keys implements Handler, Keeper {
 
   /** Throws NotReadyError here, where the handler cannot catch it. */
   prepareState(id: string): void {
-    const text = this.codec?.framing && this.stateOf(id)
-    if (text !== undefined) this.codec!.framing!.prepare(bytesOf(text), [])
+    const framing = this.spec.state?.value.framing
+    const text = framing && this.stateOf(id)
+    if (text !== undefined) framing!.prepare(bytesOf(text), [])
   }
 
   dueMsOf(id: string): number | undefined {
