@@ -277,7 +277,7 @@ export interface TaskContext {
   headers(): readonly RecordHeader[]
   /** Returns the encoded value of the current record, if the step began with an input record. */
   valueBytes(): Buffer | null | undefined
-  /** Returns the function with which a lookup finds the row of its record's time, or waits for it. */
+  /** Returns the function with which a lookup finds its record's row, or waits for it. */
   finder(find: FindRow, waitMs: number | undefined): (key: unknown, timestampMs: EventMs) => unknown
   global(store: Store): CommittedStore
   load(store: Store): LoadedStore

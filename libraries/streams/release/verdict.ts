@@ -173,9 +173,9 @@ function droppedTombstones({ compacted = [] }: Facts, app: Definition): Reason[]
   const copies = copiesOf(app).filter((pair) => pair.every((topic) => compacted.includes(topic)))
   return copies.map(([from, to]) => {
     const text =
-      `t.stream or a lookup drops the tombstones of the compacted topic ${from}, so a deleted row ` +
-      `would stay in ${to}. Read it with t.table, use join or joinBy in place of a lookup, and ` +
-      'write the updates(), which pass a deletion on as a null value'
+      `t.stream or a lookup drops the tombstones of the compacted topic ${from}, so a deleted ` +
+      `row would stay in ${to}. Read it with t.table, use join or joinBy in place of a lookup, ` +
+      'and write the updates(), which pass a deletion on as a null value'
     return { text, doubt: [to, 'tombstones'] }
   })
 }

@@ -42,7 +42,7 @@ const counting =
 describe('a record that is ahead of its partition', () => {
   const LAST: Row = ['end', NOW_MS + 9 * DAY]
 
-  it('is ignored in a long run that begins a backlog, if the timestamps contradict it', async () => {
+  it('is ignored in a long run that begins a backlog, by its timestamps', async () => {
     const timed = (rows: Row[], aheadMs: number) =>
       rows.map(([key, ms]): Row => [key, ms, ms + aheadMs])
     const upload = timed(every(40, 1, NOW_MS - 40), 10 * MINUTE).map(
