@@ -1,4 +1,4 @@
-import { type PartitionerName } from '../../client/partitioner.ts'
+import type { PartitionerName } from '../../client/partitioner.ts'
 import { isRowCodec } from '../stores/foreign-records.ts'
 import type { Store } from '../stores/store.ts'
 import { changelogOf, type Definition } from './definition.ts'

@@ -9,7 +9,7 @@ import {
 } from '../../../base/metrics.ts'
 import type { Block } from '../../client/keep-alive/monitor.ts'
 import type { Calls } from '../flow/calls/calls.ts'
-import { type Outcome, type Position } from '../partition.ts'
+import type { Outcome, Position } from '../partition.ts'
 import type { Drops } from '../tasks/drops.ts'
 import type { Input } from '../tasks/input.ts'
 

@@ -8,7 +8,7 @@ import { isExact } from '../../client/topics/own-key.ts'
 import { isGlobal } from '../flow/joins/lookup.ts'
 import { MAX_AHEAD_MS } from '../flow/source-options.ts'
 import {
-  Dataflow,
+  type Dataflow,
   deadLetterOf,
   externalTopicsOf,
   isStateful,

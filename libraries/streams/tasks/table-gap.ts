@@ -5,7 +5,7 @@
  * between these two times may need it. The second time is later at each start, so consent names
  * the time before which the removed records were written.
  */
-import { UserError } from '../../../base/errors.ts'
+import type { UserError } from '../../../base/errors.ts'
 import {
   baseOffsetAt,
   batchSizeAt,

@@ -1,5 +1,5 @@
 /** Rejects a program that cannot keep the order of time through a topic that it writes. */
-import { UserError } from '../../../base/errors.ts'
+import type { UserError } from '../../../base/errors.ts'
 import { conflict } from '../../client/admin/stream-apps.ts'
 import { type Dataflow, isDeclared } from '../graph/dataflow.ts'
 import type { Node } from '../graph/graph.ts'
