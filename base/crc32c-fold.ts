@@ -68,7 +68,8 @@ export class Folder {
   }
 
   #load(buffer: Uint8Array, start: number, sizeBytes: number, at: number): void {
-    this.#memory.set(new Uint8Array(buffer.buffer, buffer.byteOffset + start, sizeBytes), at)
+    // `set` is many times slower if the source is shared with a network thread.
+    Buffer.prototype.copy.call(buffer, this.#memory, at, start, start + sizeBytes)
   }
 
   /** An initial register value is equivalent to XORing it into the first four bytes. */

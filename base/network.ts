@@ -26,6 +26,8 @@ export interface Connection {
   readonly certificate?: Buffer | undefined
   /** True if the connection has been through `ListenOptions.beforeHandshake`. */
   readonly wasPending?: boolean
+  /** Undefined unless the socket lives on a network thread. */
+  readonly thread?: SocketThread | undefined
   /**
    * Queues the buffers in order, and writes them in one system call if possible. They must not be
    * modified while `queuedBytes` includes them.
@@ -43,6 +45,14 @@ export interface Connection {
   end(): void
   /** Closes immediately and drops the queued bytes. `onClose` is called later. Idempotent. */
   destroy(error?: Error): void
+}
+
+export interface SocketThread {
+  /**
+   * Calls `done` once the bytes that have reached the kernel have been delivered, which takes one
+   * turn without a thread. It waits while the connection is paused. A later call replaces `done`.
+   */
+  afterReading(done: () => void): void
 }
 
 export interface ListenOptions {
@@ -89,4 +99,18 @@ export interface Network {
     options: { readonly host: string; readonly port: number; readonly timeoutMs: number },
     handler: (connection: Connection) => ConnectionHandler,
   ): Promise<Connection>
+}
+
+export interface ThreadLoad {
+  readonly socketCount: number
+  /** The time for which the thread has worked since it started. */
+  readonly activeMs: number
+  readonly idleMs: number
+}
+
+/** The threads that own the sockets of clients and of replication, behind `Network` and `Rpc`. */
+export interface NetworkThreadsPort {
+  /** Sets how many threads take new connections. With undefined, the machine decides. */
+  limit(wanted: () => number | undefined): void
+  loads(): readonly ThreadLoad[]
 }

@@ -8,6 +8,7 @@ import { realKvStores } from './real/kv.ts'
 import { realLogger } from './real/logger.ts'
 import { RealNetwork } from './real/network.ts'
 import { realRandom } from './real/random.ts'
+import { LocalSockets } from './real/sockets.ts'
 import { SimDisk } from './sim/disk.ts'
 import { SimKvStores } from './sim/kv.ts'
 import { SimLogger } from './sim/logger.ts'
@@ -42,7 +43,8 @@ networkSuite('real', () => {
   return { network: new RealNetwork(), host: '127.0.0.1', reusesMemory: true, ...realDriver }
 })
 networkSuite('real, by events', () => {
-  return { network: new RealNetwork({ receives: 'events' }), host: '127.0.0.1', ...realDriver }
+  const network = new RealNetwork({ sockets: new LocalSockets('events') })
+  return { network, host: '127.0.0.1', ...realDriver }
 })
 loggerSuite('real', () => {
   const lines: Map<string, unknown>[] = []

@@ -7,7 +7,7 @@ import type { Clock } from './clock.ts'
 import type { Disk } from './disk.ts'
 import type { KvStores } from './kv.ts'
 import type { Logger } from './logger.ts'
-import type { Network } from './network.ts'
+import type { Network, NetworkThreadsPort } from './network.ts'
 import type { ObjectStore, StoreLocation } from './object-store.ts'
 import type { Random } from './random.ts'
 import type { TlsTrust } from './real/tls-trust.ts'
@@ -24,6 +24,8 @@ export interface World {
   readonly logger: Logger
   /** Without them, all batches are validated on the event loop. */
   readonly workers?: Workers | undefined
+  /** Absent unless the node owns its process. */
+  readonly networkThreads?: NetworkThreadsPort | undefined
   /** Returns a network for connections to another cluster. Without it, `network` is used. */
   clientNetwork?(trust: TlsTrust | undefined): Network
   /** Returns a client of the object store for tiered storage. */

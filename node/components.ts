@@ -327,6 +327,10 @@ function serverOf(common: Common, broker: Broker, relay: Relay): KafkaServer {
   const { world, settings, logger, clock, turn, current } = common
   const { network, workers, heapBytes, random } = world
   workers?.limit?.(() => current().number('num.io.threads'))
+  world.networkThreads?.limit(() => {
+    const count = current().optionalText('num.network.threads')
+    return count === null ? undefined : Number(count)
+  })
   const deps = { network, workers, heapBytes, clock, turn, logger, random }
   const server = new KafkaServer(deps, broker, serverOptions(settings))
   server.limitConnections(common.descriptors.clientConnections)

@@ -1,20 +1,27 @@
 import assert from 'node:assert/strict'
 import { connect, createServer, type Socket } from 'node:net'
 import { realClock } from '../base/real/clock.ts'
+import type { Sockets } from '../base/real/sockets.ts'
+import { NetworkThreads } from '../base/real/threads/network-threads.ts'
 import type { RpcError, RpcPeer, RpcService } from '../base/rpc.ts'
 import { SimRandom } from '../base/sim/random.ts'
 import { realDriver } from '../base/testing/driver.ts'
+import { describeSockets } from '../base/testing/network-threads.ts'
 import { rpcSuite } from '../base/testing/rpc-suite.ts'
 import { seeds } from '../base/testing/test-run.ts'
+import { until } from '../base/testing/until.ts'
 import { FrameReader } from './frame-reader.ts'
+import { CONNECTION_LIMITS } from './listener.ts'
 import { GrpcRpc, type GrpcRpcOptions } from './rpc.ts'
 import { TestAuthority } from './testing/certificates.ts'
 import { SUITE_METHODS } from './testing/suite-methods.ts'
 
 const host = '127.0.0.1'
 const methods = SUITE_METHODS.map((method) => ({ ...method, isBulk: method.isStream }))
+/** The place of the sockets in the test that is running. */
+let place: () => Sockets
 const newRpc = (options: Partial<GrpcRpcOptions> = {}) =>
-  new GrpcRpc({ clock: realClock, methods, ...options })
+  new GrpcRpc({ clock: realClock, methods, sockets: place(), ...options })
 
 function certificatesOf(nodeId: number) {
   const authority = new TestAuthority()
@@ -25,14 +32,11 @@ function certificatesOf(nodeId: number) {
   }
 }
 
-rpcSuite('sockets', () => ({ rpc: newRpc(), host, ...realDriver }))
-
 let certificates: ReturnType<typeof certificatesOf> | undefined
 const secureRpc = (takesPlain = false) => {
   certificates ??= certificatesOf(1)
   return newRpc({ certificates, takesPlain })
 }
-rpcSuite('sockets with certificates', () => ({ rpc: secureRpc(), host, ...realDriver }))
 
 const echo: RpcService = {
   onStream: (_method, stream) => ({
@@ -50,6 +54,11 @@ function ask(peer: RpcPeer, message = Buffer.from('x')): Promise<string> {
     const onMessage = (response: Buffer) => resolve(String(response))
     peer.stream('test/stream', { onMessage, onDrain() {}, onClose }).send(message)
   })
+}
+
+const frameOf = (type: number, payload: string) => {
+  const header = Buffer.from([0, 0, 0, 5 + payload.length, type, 0, 0, 0, 1])
+  return Buffer.concat([header, Buffer.from(payload)])
 }
 
 /** A proxy that records the first byte of each connection, and may drop or silence it. */
@@ -96,7 +105,63 @@ async function withLink(
   }
 }
 
-describe('proto/bulk-sockets', () => {
+describeSockets('proto/bulk-sockets', (sockets) => {
+  before(() => {
+    place = sockets
+  })
+  rpcSuite('sockets', () => ({ rpc: newRpc(), host, ...realDriver }))
+  rpcSuite('sockets with certificates', () => ({ rpc: secureRpc(), host, ...realDriver }))
+
+  it('moves both ends of a socket to the threads, if there are any', async () => {
+    const threads = sockets()
+    const count = () =>
+      threads instanceof NetworkThreads &&
+      threads.loads().reduce((sum, one) => sum + one.socketCount, 0)
+    for (const rpc of [newRpc, secureRpc]) {
+      await until('the sockets are closed', () => !count())
+      await withLink([rpc(), rpc()], async (peer) => {
+        assert.match(await ask(peer), / x$/)
+        // This fails if Node no longer transfers a socket whose preface has been read.
+        if (threads instanceof NetworkThreads) assert.equal(count(), 2)
+      })
+    }
+  })
+
+  it('limits the sockets that have sent a preface and nothing else', async () => {
+    certificates ??= certificatesOf(1)
+    const limits = { ...CONNECTION_LIMITS, pendingMax: 2 }
+    const serving = await newRpc({ certificates, takesPlain: true, limits }).serve(
+      { host, port: 0 },
+      echo,
+    )
+    const idle: Socket[] = []
+    for (const preface of ['ODRADEK/1 T', 'ODRADEK/1 P', 'ODRADEK/1 P', 'ODRADEK/1 P']) {
+      const socket = connect(serving.port, host).on('error', () => {})
+      idle.push(socket.resume())
+      socket.write(preface)
+      if (preface.endsWith('P')) await until('it is served', () => socket.bytesRead > 0)
+    }
+    await until('the oldest are closed', () => idle[0]!.closed && idle[1]!.closed)
+    assert.ok(!idle[2]!.closed && !idle[3]!.closed)
+    await serving.close()
+    await until('all are closed', () => idle.every(({ closed }) => closed))
+  })
+
+  it('keeps the first frame that arrives together with the preface', async () => {
+    const serving = await newRpc().serve({ host, port: 0 }, echo)
+    const socket = connect(serving.port, host).setEncoding('latin1')
+    let received = ''
+    socket.on('data', (text) => {
+      received += text
+    })
+    socket.write(
+      Buffer.concat([Buffer.from('ODRADEK/1 P'), frameOf(2, 'test/stream'), frameOf(3, 'x')]),
+    )
+    await until('it is answered', () => received.includes('undefined x'))
+    socket.destroy()
+    await serving.close()
+  })
+
   it('carries all bulk streams on one socket, with the identity in the certificate', () =>
     withLink([secureRpc(), secureRpc()], async (peer, { firsts }) => {
       assert.deepEqual(await Promise.all([ask(peer), ask(peer)]), ['1 x', '1 x'])
@@ -144,10 +209,6 @@ describe('proto/bulk-sockets', () => {
       { ...echo, onStream: (...args) => ({ ...echo.onStream(...args), onClose: closed.resolve }) },
     )
     const socket = connect(serving.port, host).on('error', () => {})
-    const frameOf = (type: number, payload: string) => {
-      const header = Buffer.from([0, 0, 0, 5 + payload.length, type, 0, 0, 0, 1])
-      return Buffer.concat([header, Buffer.from(payload)])
-    }
     socket.pause().write(Buffer.concat([Buffer.from('ODRADEK/1 P'), frameOf(2, 'test/stream')]))
     const messages = Buffer.concat(Array(1000).fill(frameOf(3, 'x'.repeat(240))))
     for (let sentBytes = 0; sentBytes < 100e6; sentBytes += messages.length) socket.write(messages)
@@ -156,7 +217,9 @@ describe('proto/bulk-sockets', () => {
     await serving.close()
     assert.match(String(error), /the peer does not read/)
   })
+})
 
+describe('proto/frame-reader', () => {
   it('finds the same frames however the bytes are split', () => {
     for (const seed of seeds(20)) {
       const random = new SimRandom(seed)
@@ -172,8 +235,9 @@ describe('proto/bulk-sockets', () => {
       for (let at = 0; at < all.length;) {
         const piece = all.subarray(at, at + 1 + random.below(random.pick([3, 1000, 300_000])))
         const isDirect = random.chance(0.5)
-        const count = isDirect ? piece.copy(reader.space()) : piece.length
-        assert.ok(isDirect ? reader.advance(count) : reader.add(piece))
+        const memory = isDirect ? reader.space() : piece
+        const count = piece.copy(memory)
+        assert.ok(reader.add(memory, 0, count))
         at += count
       }
       assert.equal(frames.length, 0)

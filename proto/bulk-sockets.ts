@@ -6,22 +6,19 @@
  * A peer that accepts the connection but not the preface is reached over gRPC instead. That covers
  * HTTP/2 proxies, and TLS settings that differ.
  */
+import { X509Certificate } from 'node:crypto'
 import { connect, type Socket } from 'node:net'
-import * as tls from 'node:tls'
 import { type Address, hostPort } from '../base/address.ts'
 import type { Clock } from '../base/clock.ts'
+import { connectionOf } from '../base/real/connection.ts'
 import { realNames } from '../base/real/names.ts'
-import {
-  RpcError,
-  type RpcIdentity,
-  type RpcService,
-  type RpcStream,
-  type RpcStreamHandler,
-} from '../base/rpc.ts'
+import type { OpenSocket, SocketHandle, Sockets } from '../base/real/sockets.ts'
+import { RpcError, type RpcService, type RpcStream, type RpcStreamHandler } from '../base/rpc.ts'
 import { RPC_RESPONSE_BYTES_MAX } from '../base/size-limits.ts'
 import type { AuthenticationDeps } from './authentication.ts'
-import { identityIn, type NodeCertificates, rejectionReason } from './certificates.ts'
+import { identityIn, rejectionReason } from './certificates.ts'
 import type { LinkCertificates } from './link-certificates.ts'
+import type { Endpoints } from './listener.ts'
 import { SocketConnection } from './socket-streams.ts'
 
 const PLAIN_PREFACE = 'ODRADEK/1 P'
@@ -31,6 +28,7 @@ export const PREFACE_START = PLAIN_PREFACE.charCodeAt(0)
 
 export interface BulkClientDeps {
   readonly clock: Clock
+  readonly sockets: Sockets
   readonly address: Address
   readonly certificates: LinkCertificates | undefined
 }
@@ -51,7 +49,7 @@ export class BulkClient {
   }
 
   #connect(): SocketConnection {
-    const { clock, address, certificates } = this.#deps
+    const { clock, sockets, address, certificates } = this.#deps
     let hasConnected = false
     const connection = new SocketConnection({
       clock,
@@ -60,27 +58,34 @@ export class BulkClient {
       onClosed: (wasReady) => {
         this.#connection = undefined
         this.isRejected = hasConnected && !wasReady
-        socket.destroy()
+        handle.destroy()
       },
     })
     const { host, port } = address
     const lookup = realNames.forPeerSocket
     const target = { host, port, lookup, autoSelectFamily: true, noDelay: true }
+    let failure: Error | undefined
+    const onError = (error: Error): void => {
+      failure = error
+    }
+    const onClose = (): void => connection.onClose(failure)
+    const onOpen = (open: OpenSocket): void => {
+      // The server is authenticated by the node identity in its certificate, not by its host name.
+      connection.identity = identityIn(certificateOf(open)?.subjectAltName)
+      const reason =
+        certificates && rejectionReason(certificates.current.identity, connection.identity)
+      if (reason !== undefined) connection.onClose(new Error(reason))
+      else connectionOf(open, { address: host, port }, (one) => connection.attach(one))
+    }
     const socket = connect(target, () => {
       hasConnected = true
-      if (certificates === undefined) {
-        socket.write(PLAIN_PREFACE)
-        connection.attach(socket)
-      } else {
-        socket.write(TLS_PREFACE, () => {
-          if (socket.destroyed) return
-          const secured = secure(socket, certificates, connection)
-          connection.watch(secured)
-          connection.attach(secured)
-        })
-      }
+      socket.off('close', onClose)
+      const preface = certificates === undefined ? PLAIN_PREFACE : TLS_PREFACE
+      handle = sockets.open(socket, { preface, tls: certificates?.side('client') }, onOpen)
+      handle.on('error', onError)
+      handle.on('close', onClose)
     })
-    connection.watch(socket)
+    let handle: SocketHandle = socket.on('error', onError).on('close', onClose)
     return connection
   }
 
@@ -89,26 +94,12 @@ export class BulkClient {
   }
 }
 
-/** Authenticates the server by the node identity in its certificate, not by its host name. */
-function secure(
-  socket: Socket,
-  certificates: LinkCertificates,
-  connection: SocketConnection,
-): tls.TLSSocket {
-  return tls.connect({
-    socket,
-    secureContext: certificates.clientContext(),
-    rejectUnauthorized: true,
-    checkServerIdentity(_host, certificate) {
-      connection.identity = identityIn(certificate.subjectaltname)
-      const reason = rejectionReason(certificates.current.identity, connection.identity)
-      return reason === undefined ? undefined : new Error(reason)
-    },
-  })
-}
+const certificateOf = ({ peer }: OpenSocket): X509Certificate | undefined =>
+  peer && new X509Certificate(peer.chain[0]!)
 
 export interface BulkServerDeps extends Omit<AuthenticationDeps, 'own'> {
   readonly clock: Clock
+  readonly sockets: Sockets
   readonly certificates: LinkCertificates | undefined
   readonly messageBytesMax: number
   readonly service: Pick<RpcService, 'onStream'>
@@ -118,74 +109,60 @@ export interface BulkServerDeps extends Omit<AuthenticationDeps, 'own'> {
 export class BulkServer {
   readonly #deps: BulkServerDeps
   readonly #connections = new Set<SocketConnection>()
-  #tls: { readonly certificates: NodeCertificates; readonly server: tls.Server } | undefined
 
   constructor(deps: BulkServerDeps) {
     this.#deps = deps
   }
 
-  /** Takes a connection that starts with `PREFACE_START`. */
-  accept(socket: Socket): void {
+  /**
+   * Takes a connection that starts with `PREFACE_START`. `onMoved` gets what stands for the socket
+   * after the preface.
+   */
+  accept(socket: Socket, onMoved: (handle: SocketHandle) => void): void {
     const preface: Buffer | null = socket.read(PLAIN_PREFACE.length)
     if (preface === null) {
-      socket.once('readable', () => this.accept(socket))
+      socket.once('readable', () => this.accept(socket, onMoved))
       return
     }
-    const { certificates, allowsPlaintext } = this.#deps
+    const { sockets, certificates, allowsPlaintext } = this.#deps
     const text = preface.toString('latin1')
-    socket.setNoDelay(true)
-    if (text === TLS_PREFACE && certificates !== undefined) {
-      this.#tlsServer(certificates).emit('connection', socket)
-    } else if (text === PLAIN_PREFACE && (certificates === undefined || allowsPlaintext)) {
-      this.#serve(socket, undefined)
-    } else socket.destroy()
+    const isSecure = text === TLS_PREFACE && certificates !== undefined
+    const isPlain = text === PLAIN_PREFACE && (certificates === undefined || allowsPlaintext)
+    if (!isSecure && !isPlain) return void socket.destroy()
+    const { localAddress, remoteAddress, remotePort } = socket
+    const endpoints = { localAddress, remoteAddress, remotePort }
+    const opening = { tls: isSecure ? certificates.side('server') : undefined }
+    onMoved(sockets.open(socket, opening, (open) => this.#onOpen(open, endpoints, isSecure)))
   }
 
-  #tlsServer(certificates: LinkCertificates): tls.Server {
-    if (this.#tls?.certificates === certificates.current) return this.#tls.server
-    const options = { ...certificates.context(), requestCert: true, rejectUnauthorized: true }
-    const server = tls.createServer(options, (socket) => {
-      const { subjectaltname, subject } = socket.getPeerCertificate()
-      const identity = identityIn(subjectaltname)
-      const reason = rejectionReason(certificates.current.identity, identity)
-      if (reason === undefined) this.#serve(socket, identity)
-      else this.#reject(socket, String(subject?.CN ?? ''), reason)
-    })
-    this.#tls = { certificates: certificates.current, server }
-    return server
-  }
-
-  #serve(socket: Socket, identity: RpcIdentity | undefined): void {
-    const { service, messageBytesMax, onAccepted } = this.#deps
+  #onOpen(open: OpenSocket, endpoints: Endpoints, isSecure: boolean): void {
+    const { clock, certificates, onAccepted, onRejected } = this.#deps
+    const { remoteAddress: address = '', remotePort: port = 0 } = endpoints
+    const certificate = certificateOf(open)
+    const identity = identityIn(certificate?.subjectAltName)
+    const reason = isSecure ? rejectionReason(certificates!.current.identity, identity) : undefined
     const onStream: RpcService['onStream'] = (method, stream) => {
-      const handler = service.onStream(method, stream)
-      onAccepted(socket)
+      // A rejected connection stays pending, so the listener limits and closes it.
+      if (reason !== undefined) {
+        const subject = String(certificate?.toLegacyObject().subject?.CN ?? '')
+        onRejected({ address, subject, method, reason })
+        throw new RpcError('denied', reason)
+      }
+      const handler = this.#deps.service.onStream(method, stream)
+      onAccepted(endpoints)
       return handler
     }
-    this.#open(socket, { service: { onStream }, messageBytesMax }).identity = identity
-  }
-
-  /** Denies each stream. The connection stays pending, so the listener limits and closes it. */
-  #reject(socket: Socket, subject: string, reason: string): void {
-    const onStream = (method: string): never => {
-      this.#deps.onRejected({ address: socket.remoteAddress ?? '', subject, method, reason })
-      throw new RpcError('denied', reason)
-    }
-    this.#open(socket, { service: { onStream }, messageBytesMax: REJECTED_MESSAGE_BYTES_MAX })
-  }
-
-  #open(
-    socket: Socket,
-    { service, messageBytesMax }: Pick<BulkServerDeps, 'service' | 'messageBytesMax'>,
-  ): SocketConnection {
-    const { clock } = this.#deps
-    const remote = hostPort({ host: socket.remoteAddress ?? '', port: socket.remotePort ?? 0 })
-    const onClosed = () => void this.#connections.delete(connection)
-    const connection = new SocketConnection({ clock, remote, messageBytesMax, service, onClosed })
+    const connection: SocketConnection = new SocketConnection({
+      clock,
+      remote: hostPort({ host: address, port }),
+      messageBytesMax:
+        reason === undefined ? this.#deps.messageBytesMax : REJECTED_MESSAGE_BYTES_MAX,
+      service: { onStream },
+      onClosed: () => void this.#connections.delete(connection),
+    })
+    if (reason === undefined) connection.identity = identity
     this.#connections.add(connection)
-    connection.watch(socket)
-    connection.attach(socket)
-    return connection
+    connectionOf(open, { address, port }, (one) => connection.attach(one))
   }
 
   close(error: RpcError): void {

@@ -10,8 +10,8 @@ import type { RpcIdentity } from '../base/rpc.ts'
 export interface Expiring {
   /** Returns the earliest expiry of the certificate and of the CAs that matter at this time. */
   expiryAt(nowMs: number): number
-  /** Notes that a client depends on the CAs above this certificate, which then always matter. */
-  noteClient(certificate: X509Certificate): void
+  /** Notes that a client depends on the CAs above this chain, which then always matter. */
+  noteClient(chain: readonly X509Certificate[]): void
 }
 
 /** A node's TLS credentials, in PEM format. */
@@ -121,10 +121,8 @@ function expiryOf(
       const ends = [...latest].filter(([name, endMs]) => issuers.has(name) || endMs > nowMs)
       return Math.min(ownEndMs, ...ends.map(([, endMs]) => endMs))
     },
-    noteClient(certificate) {
-      for (let one: X509Certificate | undefined = certificate; one; one = one.issuerCertificate) {
-        if (latest.has(one.issuer)) issuers.add(one.issuer)
-      }
+    noteClient(chain) {
+      for (const { issuer } of chain) if (latest.has(issuer)) issuers.add(issuer)
     },
   }
 }

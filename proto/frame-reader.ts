@@ -17,6 +17,7 @@ export class FrameReader {
   #buffer = Buffer.allocUnsafeSlow(FIRST_BYTES)
   #start = 0
   #end = 0
+  #offered: Buffer | undefined
 
   constructor(frameBytesMax: number, onFrame: OnFrame) {
     this.frameBytesMax = frameBytesMax
@@ -25,21 +26,22 @@ export class FrameReader {
 
   /** Returns the memory for the next read, which is never empty. */
   space(): Buffer {
-    return this.#end === 0 ? this.#buffer : this.#buffer.subarray(this.#end)
+    this.#offered = this.#end === 0 ? this.#buffer : this.#buffer.subarray(this.#end)
+    return this.#offered
   }
 
-  /** Takes bytes that were read elsewhere. See `advance`. */
-  add(bytes: Buffer): boolean {
-    for (let at = 0; at < bytes.length;) {
-      const count = bytes.copy(this.#buffer, this.#end, at)
-      if (!this.advance(count)) return false
+  /** Takes bytes, which may have been read into `space`. Returns false if a frame is too large. */
+  add(bytes: Buffer, start: number, end: number): boolean {
+    if (bytes === this.#offered) return this.#advance(end)
+    for (let at = start; at < end;) {
+      const count = bytes.copy(this.#buffer, this.#end, at, end)
+      if (!this.#advance(count)) return false
       at += count
     }
     return true
   }
 
-  /** Takes `count` bytes that were read into `space`. Returns false if a frame is too large. */
-  advance(count: number): boolean {
+  #advance(count: number): boolean {
     const buffer = this.#buffer
     this.#end += count
     const isFull = this.#end === buffer.length

@@ -7,6 +7,7 @@
 import type { SecureContext, SecureContextOptions } from 'node:tls'
 import type { ChannelCredentials, experimental, ServerCredentials } from '@grpc/grpc-js'
 import { asTrustAnchors } from '../base/pem.ts'
+import { type TlsSide, tlsSide } from '../base/real/sockets.ts'
 import { secureContextOf } from '../base/real/tls.ts'
 import type { NodeCertificates } from './certificates.ts'
 
@@ -24,6 +25,7 @@ export class LinkCertificates implements experimental.CertificateProvider {
   current: NodeCertificates
   readonly #versions: TlsVersions
   #clientContext: SecureContext | undefined
+  readonly #sides = new Map<TlsSide['role'], TlsSide>()
   readonly #onAuthorities = new Set<OnAuthorities>()
   readonly #onIdentity = new Set<OnIdentity>()
 
@@ -49,6 +51,13 @@ export class LinkCertificates implements experimental.CertificateProvider {
     return this.#clientContext
   }
 
+  /** Describes one side of the sockets that carry records. Each needs a trusted certificate. */
+  side(role: TlsSide['role']): TlsSide {
+    return this.#sides.getOrInsertComputed(role, () =>
+      tlsSide(role, { ...this.context(), requestCert: true, rejectUnauthorized: true }),
+    )
+  }
+
   /** The options for a TLS context with the latest certificates. */
   context(): SecureContextOptions {
     const { oldest: minVersion, newest: maxVersion } = this.#versions
@@ -59,6 +68,7 @@ export class LinkCertificates implements experimental.CertificateProvider {
   renew(certificates: NodeCertificates): void {
     this.current = certificates
     this.#clientContext = undefined
+    this.#sides.clear()
     for (const listener of this.#onAuthorities) this.#publishCas(listener)
     for (const listener of this.#onIdentity) this.#publishIdentity(listener)
   }

@@ -7,6 +7,7 @@ import { lookup } from 'node:dns/promises'
 import { createServer, type Server, type Socket } from 'node:net'
 import { type Address, listenError } from '../base/address.ts'
 import type { Clock, Timer } from '../base/clock.ts'
+import type { SocketHandle } from '../base/real/sockets.ts'
 
 export interface ConnectionLimits {
   readonly connectionsMax: number
@@ -33,14 +34,14 @@ export interface Endpoints {
 export interface ClusterListenerDeps {
   readonly clock: Clock
   readonly limits: ConnectionLimits
-  /** Hands an admitted connection to the gRPC server. */
-  serve(socket: Socket): void
+  /** Hands on an admitted connection. If its socket moves to a thread, `onMoved` must be told. */
+  serve(socket: Socket, onMoved: (handle: SocketHandle) => void): void
   /** Called when a connection is closed because the limit `limit` was reached. */
   onLimit(address: string, limit: number): void
 }
 
-interface Pending {
-  readonly socket: Socket
+interface Admitted {
+  socket: SocketHandle
   readonly address: string
   readonly timer: Timer
 }
@@ -48,9 +49,9 @@ interface Pending {
 export class ClusterListener {
   readonly #deps: ClusterListenerDeps
   readonly #servers: Server[] = []
-  readonly #sockets = new Set<Socket>()
+  readonly #admitted = new Set<Admitted>()
   /** Oldest first. */
-  readonly #pending = new Map<string, Pending>()
+  readonly #pending = new Map<string, Admitted>()
 
   constructor(deps: ClusterListenerDeps) {
     this.#deps = deps
@@ -108,8 +109,8 @@ export class ClusterListener {
       return
     }
     if (this.#pending.size >= limits.pendingMax) this.#evict(limits.pendingMax)
-    else if (this.#sockets.size >= limits.connectionsMax) this.#evict(limits.connectionsMax)
-    if (this.#sockets.size >= limits.connectionsMax) {
+    else if (this.#admitted.size >= limits.connectionsMax) this.#evict(limits.connectionsMax)
+    if (this.#admitted.size >= limits.connectionsMax) {
       socket.destroy()
       onLimit(address, limits.connectionsMax)
       return
@@ -117,13 +118,19 @@ export class ClusterListener {
     const key = keyOf(socket)
     this.#drop(key) // a previous connection between the same ports has ended
     const timer = clock.after(limits.pendingTimeoutMs, () => this.#drop(key))
-    this.#sockets.add(socket)
-    this.#pending.set(key, { socket, address, timer })
-    socket.once('close', () => {
-      this.#sockets.delete(socket)
-      if (this.#pending.get(key)?.socket === socket) this.#forget(key)
+    const admitted: Admitted = { socket, address, timer }
+    this.#admitted.add(admitted)
+    this.#pending.set(key, admitted)
+    const onClose = (): void => {
+      this.#admitted.delete(admitted)
+      if (this.#pending.get(key) === admitted) this.#forget(key)
+    }
+    socket.on('close', onClose)
+    serve(socket, (handle) => {
+      socket.off('close', onClose)
+      admitted.socket = handle
+      handle.on('close', onClose)
     })
-    serve(socket)
   }
 
   /** Closes the oldest pending connection of the address that has the most, if there is any. */
@@ -142,11 +149,11 @@ export class ClusterListener {
   }
 
   #drop(key: string): void {
-    const socket = this.#pending.get(key)?.socket
-    if (socket === undefined) return
+    const admitted = this.#pending.get(key)
+    if (admitted === undefined) return
     this.#forget(key)
-    this.#sockets.delete(socket)
-    socket.destroy()
+    this.#admitted.delete(admitted)
+    admitted.socket.destroy()
   }
 
   #forget(key: string): void {

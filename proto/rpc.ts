@@ -13,6 +13,7 @@ import { assert } from '../base/assert.ts'
 import { asBuffer } from '../base/bytes.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import { type Logger, SILENT } from '../base/logger.ts'
+import { localSockets, type Sockets } from '../base/real/sockets.ts'
 import { RepeatedLine } from '../base/repeated-line.ts'
 import {
   denialOf,
@@ -99,6 +100,8 @@ export interface GrpcRpcOptions {
   /** Receives warnings about rejected peers. */
   readonly logger?: Logger
   readonly limits?: ConnectionLimits
+  /** Where the sockets that carry records live. gRPC stays on this thread. */
+  readonly sockets?: Sockets | undefined
 }
 
 export class GrpcRpc implements Rpc {
@@ -110,6 +113,7 @@ export class GrpcRpc implements Rpc {
   readonly #isMixed: boolean
   readonly #logger: Logger
   readonly #limits: ConnectionLimits
+  readonly #sockets: Sockets
   readonly #stallsMs: number[] = []
   /** Rejected peers retry quickly. */
   readonly #rejectedLine = new RepeatedLine()
@@ -120,6 +124,7 @@ export class GrpcRpc implements Rpc {
     this.#clock = options.clock
     this.#logger = options.logger ?? SILENT
     this.#limits = options.limits ?? CONNECTION_LIMITS
+    this.#sockets = options.sockets ?? localSockets
     this.#methods = options.methods ?? METHODS
     this.#certificates =
       options.certificates && new LinkCertificates(options.certificates, options.versions)
@@ -172,6 +177,7 @@ export class GrpcRpc implements Rpc {
     }
     server.addService(definitionOf(this.#methods), implementation)
     const bulk = new BulkServer({
+      sockets: this.#sockets,
       clock: this.#clock,
       certificates: this.#certificates,
       ...authentication,
@@ -213,7 +219,7 @@ export class GrpcRpc implements Rpc {
       ? server.createConnectionInjector(serverCredentials(undefined))
       : own
     widenWindows(server)
-    return (socket) => {
+    return (socket, onMoved) => {
       socket.once('readable', () => {
         const chunks: Buffer[] = []
         for (let chunk = socket.read(); chunk !== null; chunk = socket.read()) chunks.push(chunk)
@@ -221,7 +227,7 @@ export class GrpcRpc implements Rpc {
         // On Node 26, HTTP/2 throws if another buffered chunk follows one that ends the session.
         const first = Buffer.concat(chunks)
         socket.unshift(first)
-        if (first[0] === PREFACE_START) bulk.accept(socket)
+        if (first[0] === PREFACE_START) bulk.accept(socket, onMoved)
         else (first[0] === TLS_HANDSHAKE ? own : other).injectConnection(socket)
       })
     }
@@ -231,6 +237,7 @@ export class GrpcRpc implements Rpc {
     const { credentials: secure, refusal } = channelCredentials(this.#certificates)
     const credentials = this.#isMixed ? orPlain(secure) : secure
     const bulk = new BulkClient({
+      sockets: this.#sockets,
       clock: this.#clock,
       address: options,
       certificates: this.#certificates,

@@ -6,9 +6,9 @@
  * A frame is its length, a type, a stream ID and a payload. Only the client opens streams. The
  * server's first frame is READY, and the client sends nothing before it.
  */
-import type { Socket } from 'node:net'
 import type { Clock, Timer } from '../base/clock.ts'
-import { readInto } from '../base/real/receive.ts'
+import type { Connection, ConnectionHandler } from '../base/network.ts'
+import type { Receiver } from '../base/real/receive.ts'
 import {
   RpcError,
   type RpcIdentity,
@@ -101,19 +101,20 @@ class SocketStream implements RpcStream {
   }
 }
 
-export class SocketConnection {
+export class SocketConnection implements ConnectionHandler, Receiver {
   identity: RpcIdentity | undefined = undefined
   readonly #reader: FrameReader
   readonly #deps: ConnectionDeps
   readonly #streams = new Map<number, SocketStream>()
   #state: 'connecting' | 'ready' | 'closed' = 'connecting'
-  #socket: Socket | undefined = undefined
+  #socket: Connection | undefined = undefined
   /** The frames that wait for READY. */
   #early: Uint8Array[] = []
   #earlyBytes = 0
   #joined: Buffer | undefined = undefined
-  #queuedFrames = 0
-  readonly #onFrameSent = (): void => void this.#queuedFrames--
+  /** The frames and the bytes since the last check for a peer that does not read. */
+  #uncheckedFrames = 0
+  #uncheckedBytes = 0
   #lastId = 0
   #timer: Timer
   #silentTicks = 0
@@ -133,33 +134,31 @@ export class SocketConnection {
   }
 
   get isCongested(): boolean {
-    return this.#earlyBytes + (this.#socket?.writableLength ?? 0) >= WINDOW_BYTES
+    return this.#earlyBytes + (this.#socket?.queuedBytes() ?? 0) >= WINDOW_BYTES
   }
 
-  /** Starts to use an open socket that is being watched. */
-  attach(socket: Socket): void {
+  /** Starts to use a socket, whose handler this is. */
+  attach(socket: Connection): this {
     this.#socket = socket
-    const reader = this.#reader
-    const onRead = (count: number): void => this.#onRead(reader.advance(count))
-    if (!readInto(socket, () => reader.space(), onRead))
-      socket.on('data', (bytes: Buffer) => this.#onRead(reader.add(bytes)))
-    socket.resume()
-    socket.on('drain', () => this.#onDrain())
-    if (this.#deps.service === undefined) return
-    this.#becomeReady()
-    this.write(READY, 0, NOTHING)
+    if (this.#deps.service !== undefined) {
+      this.#becomeReady()
+      this.write(READY, 0, NOTHING)
+    }
+    return this
   }
 
-  /** Closes the connection when the socket closes. */
-  watch(socket: Socket): void {
-    socket.on('error', (error: NodeJS.ErrnoException) => {
-      const code = error.code === 'ECONNREFUSED' ? 'refused' : this.#lostCode
-      this.close(new RpcError(code, `${this.remote}: ${error.message}`))
-    })
-    socket.on('close', () => this.#lose('the connection was closed'))
+  onClose(error: NodeJS.ErrnoException | undefined): void {
+    const code = error?.code === 'ECONNREFUSED' ? 'refused' : this.#lostCode
+    const reason = error?.message ?? 'the connection was closed'
+    this.close(new RpcError(code, `${this.remote}: ${reason}`))
   }
 
-  #onRead(isValid: boolean): void {
+  space(): Buffer {
+    return this.#reader.space()
+  }
+
+  onBytes(slab: Buffer, start: number, end: number): void {
+    const isValid = this.#reader.add(slab, start, end)
     this.#silentTicks = 0
     if (isValid) return
     if (this.#state !== 'ready') this.#lose('the peer uses another protocol')
@@ -169,10 +168,10 @@ export class SocketConnection {
   #becomeReady(): void {
     this.#state = 'ready'
     this.#reader.frameBytesMax = HEADER_BYTES + this.#deps.messageBytesMax
-    if (this.#early.length > 0) this.#socket!.write(Buffer.concat(this.#early))
+    if (this.#early.length > 0) this.#socket!.write([Buffer.concat(this.#early)])
     this.#early = []
     this.#earlyBytes = 0
-    if (!this.isCongested) this.#onDrain()
+    if (!this.isCongested) this.onDrain()
   }
 
   open(method: string, handler: RpcStreamHandler): RpcStream {
@@ -187,7 +186,7 @@ export class SocketConnection {
     const socket = this.#socket
     const isReady = this.#state === 'ready' && socket !== undefined
     const headBytes = LENGTH_BYTES + HEADER_BYTES
-    const isJoined = isReady && payload.length <= JOINED_BYTES && socket.writableLength === 0
+    const isJoined = isReady && payload.length <= JOINED_BYTES && socket.queuedBytes() === 0
     const frame = isJoined ? this.#joinBuffer() : Buffer.allocUnsafe(headBytes)
     frame.writeUInt32BE(HEADER_BYTES + payload.length, 0)
     frame[LENGTH_BYTES] = type
@@ -195,17 +194,22 @@ export class SocketConnection {
     this.#hasSent = true
     if (isJoined) {
       frame.set(payload, headBytes)
-      socket.write(frame.subarray(0, headBytes + payload.length))
+      this.#send(socket, [frame.subarray(0, headBytes + payload.length)], payload.length)
     } else if (isReady) {
-      socket.cork()
-      socket.write(frame, this.#onFrameSent)
-      if (payload.length > 0) socket.write(payload)
-      socket.uncork()
-      if (++this.#queuedFrames > QUEUED_FRAMES_MAX) this.#lose('the peer does not read')
+      this.#send(socket, payload.length > 0 ? [frame, payload] : [frame], payload.length)
     } else if (this.#state === 'connecting') {
       this.#early.push(frame, payload)
       this.#earlyBytes += headBytes + payload.length
     }
+  }
+
+  #send(socket: Connection, frame: readonly Uint8Array[], payloadBytes: number): void {
+    socket.write(frame)
+    this.#uncheckedBytes += LENGTH_BYTES + HEADER_BYTES + payloadBytes
+    if (++this.#uncheckedFrames < QUEUED_FRAMES_MAX) return
+    if (socket.queuedBytes() > this.#uncheckedBytes) this.#lose('the peer does not read')
+    this.#uncheckedFrames = 0
+    this.#uncheckedBytes = 0
   }
 
   /** The buffer is used only while the socket has nothing queued, so no write refers to it. */
@@ -214,7 +218,7 @@ export class SocketConnection {
     return this.#joined
   }
 
-  #onDrain(): void {
+  onDrain(): void {
     for (const stream of [...this.#streams.values()]) {
       if (!stream.needsDrain) continue
       stream.needsDrain = false

@@ -3,6 +3,7 @@
  * memory. This is safe because the receiver consumes each read before the next one starts.
  */
 import type net from 'node:net'
+import type { ConnectionHandler } from '../network.ts'
 
 /** Large enough for one read to return several large batches, most of which need no copy. */
 const SHARED_SLAB_BYTES = 256 * 1024
@@ -11,7 +12,11 @@ const OWN_SLAB_BYTES = 64 * 1024
 const READ_STEP_BYTES = 16 * 1024
 
 export type ReceiveMode = 'slab' | 'events'
-export type OnBytes = (slab: Buffer, start: number, end: number) => void
+
+export interface Receiver extends Pick<ConnectionHandler, 'onBytes' | 'readBytesMax'> {
+  /** Offers memory for the next read, which saves a copy. `onBytes` may get other memory. */
+  space?(): Buffer
+}
 
 /** On Windows, reads are in flight while the event loop runs, so each socket needs its own slab. */
 const isSlabShared = process.platform !== 'win32'
@@ -24,7 +29,7 @@ function nextSlab(): Buffer {
 }
 
 /** Returns a socket's `onread` option, which passes the data to `onBytes` and keeps reading. */
-export function onReadInto(onBytes: OnBytes): net.OnReadOpts {
+export function onReadInto(onBytes: Receiver['onBytes']): net.OnReadOpts {
   const buffer = nextSlab()
   return {
     buffer,
@@ -46,10 +51,10 @@ interface WithHandle {
  * Buffer. This needs private fields of Node. If they are missing, or the socket has already
  * buffered some bytes, it returns false and the socket keeps emitting 'data'.
  */
-export function readInto(
+function readInto(
   socket: net.Socket,
   nextBuffer: () => Buffer,
-  onRead: (count: number) => void,
+  onRead: (count: number, buffer: Buffer) => void,
 ): boolean {
   const symbols = Object.getOwnPropertySymbols(socket)
   const [buffer, callback, next] = ['kBuffer', 'kBufferCb', 'kBufferGen'].map((name) =>
@@ -66,27 +71,23 @@ export function readInto(
   return true
 }
 
-/** Passes the data of `socket` to `onBytes`, starting after this call at the earliest. */
-export function receiveFrom(
-  socket: net.Socket,
-  mode: ReceiveMode,
-  onBytes: OnBytes,
-  bytesMax: () => number = () => Infinity,
-): void {
-  const slab = nextSlab()
-  const onRead = (count: number): void => onBytes(slab, 0, count)
-  if (mode === 'events' || !readInto(socket, limited(slab, bytesMax), onRead))
-    socket.on('data', (chunk: Buffer) => onBytes(chunk, 0, chunk.length))
-  socket.resume()
+/** Passes the data of `socket` to `receiver`, once the socket is resumed at the latest. */
+export function receiveFrom(socket: net.Socket, mode: ReceiveMode, receiver: Receiver): void {
+  const nextBuffer = receiver.space?.bind(receiver) ?? limited(nextSlab(), receiver)
+  const onRead = (count: number, buffer: Buffer): void => receiver.onBytes(buffer, 0, count)
+  if (mode === 'events' || !readInto(socket, nextBuffer, onRead))
+    socket.on('data', (chunk: Buffer) => onRead(chunk.length, chunk))
 }
 
 /** Node calls the result before the first read and after each one. */
-function limited(slab: Buffer, bytesMax: () => number): () => Buffer {
-  let part = slab
+function limited(slab: Buffer, receiver: Receiver): () => Buffer {
+  let part: Buffer | undefined
   return () => {
-    const steps = Math.ceil(bytesMax() / READ_STEP_BYTES) || 1
+    // The size of the first read is chosen long before it happens.
+    const bytesMax = part === undefined ? 0 : (receiver.readBytesMax ?? Infinity)
+    const steps = Math.max(1, Math.ceil(bytesMax / READ_STEP_BYTES))
     const sizeBytes = Math.min(slab.length, steps * READ_STEP_BYTES)
-    if (sizeBytes !== part.length) part = slab.subarray(0, sizeBytes)
+    if (sizeBytes !== part?.length) part = slab.subarray(0, sizeBytes)
     return part
   }
 }

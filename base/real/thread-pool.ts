@@ -92,7 +92,7 @@ export class ThreadPool implements Workers {
       if (thread === undefined) return
       const job = this.#queue.shift()!
       const copy = Buffer.allocUnsafeSlow(job.source.length)
-      copy.set(job.source)
+      job.source.copy(copy)
       this.#startedRank = job.rank
       thread.jobs.push(job)
       thread.worker.postMessage({ name: job.name, bytes: copy.buffer, input: job.input }, [
@@ -111,7 +111,7 @@ export class ThreadPool implements Workers {
   }
 
   #countMax(): number {
-    this.#affordable ??= Math.min(affordableThreads(), addressableThreads(textOf))
+    this.#affordable ??= Math.min(availableParallelism(), affordableThreads())
     return Math.min(this.#threadsMax(), this.#affordable)
   }
 
@@ -158,9 +158,10 @@ export class ThreadPool implements Workers {
   }
 }
 
-function affordableThreads(): number {
+/** The number of threads that the limits on memory and on address space allow. */
+export function affordableThreads(): number {
   const byMemory = Math.floor((process.constrainedMemory() || Infinity) / MEMORY_PER_THREAD_BYTES)
-  return Math.max(1, Math.min(availableParallelism(), byMemory))
+  return Math.min(Math.max(1, byMemory), addressableThreads(textOf))
 }
 
 /** V8 aborts the process if a thread finds no address space, which `ulimit -v` limits. */

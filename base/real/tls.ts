@@ -1,6 +1,6 @@
 /** TLS for client connections. A renewed certificate applies to new connections. */
 
-import { constants, type X509Certificate } from 'node:crypto'
+import { constants, randomBytes, X509Certificate } from 'node:crypto'
 import net from 'node:net'
 import type * as tls from 'node:tls'
 import { hostPort } from '../address.ts'
@@ -8,10 +8,18 @@ import { messageOf, ServerIdentityError } from '../errors.ts'
 import type { CertificateDemand, ListenOptions } from '../network.ts'
 import { asTrustAnchors } from '../pem.ts'
 import { CertifiedClients } from './certified-clients.ts'
+import type { Remote } from './connection.ts'
+import {
+  nodeTls,
+  type OpenSocket,
+  type SocketHandle,
+  type Sockets,
+  type StreamSocket,
+  type TlsPeer,
+  type TlsSide,
+  tlsSide,
+} from './sockets.ts'
 import type { TlsTrust } from './tls-trust.ts'
-
-/** Loading this module slows down the start of a command, which may not need it. */
-const nodeTls = () => process.getBuiltinModule('node:tls')
 
 export interface TlsCertificate {
   /** The certificate followed by any intermediate CA certificates, in PEM format. */
@@ -29,7 +37,7 @@ export interface TlsOptions {
   /** The limit on concurrent handshakes. Defaults to `HANDSHAKES_MAX`. */
   readonly handshakesMax?: number
   /** Called when a handshake fails or a client is rejected, with its chain if that has expired. */
-  onRefused(remote: string, reason: string, expired?: X509Certificate): void
+  onRefused(remote: string, reason: string, expired?: readonly X509Certificate[]): void
 }
 
 /** The first OpenSSL version with hybrid post-quantum key exchange. */
@@ -44,6 +52,7 @@ const CURVES = `${isHybrid ? 'X25519MLKEM768:' : ''}X25519:P-256:P-384:P-521`
 const HANDSHAKE_MS = 30_000
 /** The limit on concurrent handshakes. */
 const HANDSHAKES_MAX = 1000
+const TICKET_KEYS_BYTES = 48
 const TOO_MANY = 'too many TLS handshakes are in progress'
 /** The prefix with which a dual-stack socket reports an IPv4 address. */
 const IPV4_IN_IPV6 = /^::ffff:(?=\d+\.)/
@@ -53,7 +62,7 @@ export const peerAddress = (reported: string): string => reported.replace(IPV4_I
 
 /** A TCP connection that has not completed its handshake. */
 interface Pending {
-  readonly socket: net.Socket
+  socket: SocketHandle
   readonly address: string
   readonly remote: string
   deadline?: NodeJS.Timeout
@@ -62,13 +71,14 @@ interface Pending {
 
 export class TlsListeners {
   readonly #options: TlsOptions
-  readonly #servers = new Set<tls.Server>()
+  /** The contexts of the present certificate, by whether they ask for that of the client. */
+  readonly #sides = new Map<boolean, TlsSide>()
   #certificate: TlsCertificate
   /** The handshakes in progress by remote address, oldest first. */
   readonly #handshakes = new Map<string, Set<Pending>>()
   #handshakeCount = 0
-  readonly #clients = new CertifiedClients((socket, reason) =>
-    this.#options.onRefused(remoteOf(socket), reason),
+  readonly #clients = new CertifiedClients((remote, reason) =>
+    this.#options.onRefused(remote, reason),
   )
 
   constructor(options: TlsOptions) {
@@ -82,89 +92,112 @@ export class TlsListeners {
     const { authorities = '' } = certificate
     if (authorities !== this.#certificate.authorities) this.#clients.trustOnly(authorities)
     this.#certificate = certificate
-    for (const server of this.#servers) server.setSecureContext(this.#contextOf(certificate))
+    this.#sides.clear()
   }
 
   /** Creates a server that calls `accept` after the handshake and any client authentication. */
-  server(
-    accept: (socket: net.Socket) => void,
+  server<S extends StreamSocket>(
+    sockets: Sockets<S>,
+    accept: (open: OpenSocket<S>, remote: Remote) => void,
     options: Pick<ListenOptions, 'asksCertificate' | 'beforeHandshake'> = {},
   ): net.Server {
     const { asksCertificate: asks = 'none', beforeHandshake } = options
-    // This server does not listen. It is given only the connections that were admitted.
-    const secure = nodeTls().createServer({
-      ...this.#contextOf(this.#certificate),
-      // Untrusted clients are rejected below, where the reason can be reported.
-      ...(asks !== 'none' && { requestCert: true, rejectUnauthorized: false }),
-    })
-    const server = net.createServer({ pauseOnConnect: true })
-    const pendings = new Map<string, Pending>()
-    const settle = (key: string, pending: Pending) => {
-      if (pendings.get(key) === pending) pendings.delete(key)
-      this.#endHandshake(pending)
-      const { onSettled } = pending
-      delete pending.onSettled
-      onSettled?.()
-    }
-    this.#servers.add(secure)
-    server.on('close', () => this.#servers.delete(secure))
-    server.on('connection', (socket) => {
+    return net.createServer({ pauseOnConnect: true }, (socket) => {
       socket.on('error', () => {})
+      const { remoteAddress: host, remotePort: port } = socket
       // The peer has already disconnected.
-      if (socket.remoteAddress === undefined) return void socket.destroy()
-      const address = peerAddress(socket.remoteAddress)
-      const pending: Pending = { socket, address, remote: remoteOf(socket) }
-      const key = keyOf(socket)
-      pendings.set(key, pending)
-      socket.once('close', () => settle(key, pending))
-      const startHandshake = () => this.#startHandshake(secure, pending)
+      if (host === undefined || port === undefined) return void socket.destroy()
+      const address = peerAddress(host)
+      const pending: Pending = { socket, address, remote: hostPort({ host, port }) }
+      const settle = (): void => this.#settle(pending)
+      socket.on('close', settle)
+      const startHandshake = (): void => {
+        if (socket.destroyed || !this.#beginHandshake(pending)) return
+        const side = this.#sideOf(asks !== 'none')
+        const { authorities } = this.#certificate
+        socket.off('close', settle)
+        pending.socket = sockets.open(socket, { tls: side }, (open) => {
+          settle()
+          if (this.#admits(open, pending.remote, asks, authorities)) accept(open, { address, port })
+          else open.socket.destroy()
+        })
+        pending.socket.on('close', settle)
+        pending.socket.on('error', (error) => this.#onFailed(pending, error))
+      }
       if (beforeHandshake === undefined) return startHandshake()
       pending.onSettled = beforeHandshake({
         remote: pending.remote,
         remoteAddress: address,
         startHandshake,
-        destroy: () => socket.destroy(),
+        destroy: () => pending.socket.destroy(),
       })
     })
-    secure.on('secureConnection', (socket) => {
-      socket.on('error', () => {})
-      const key = keyOf(socket)
-      const pending = pendings.get(key)
-      if (pending === undefined || pending.socket.destroyed) return void socket.destroy()
-      settle(key, pending)
-      // Only the first call returns the issuers too.
-      const peer = socket.getPeerX509Certificate()
-      const reason = asks === 'none' ? undefined : rejectionReason(socket, asks)
-      if (reason === undefined && peer !== undefined) this.#clients.add(socket, peer)
-      if (reason === undefined) return accept(socket)
-      const isExpired = String(socket.authorizationError) === 'CERT_HAS_EXPIRED'
-      this.#options.onRefused(pending.remote, reason, isExpired ? peer : undefined)
-      socket.destroy()
-    })
-    secure.on('tlsClientError', (error, socket) => {
-      const remote = remoteOf(socket)
-      socket.on('error', () => {})
-      socket.destroy()
-      // Do not report port probes, which disconnect without sending anything.
-      if ('code' in error && error.code === 'ECONNRESET') return
-      this.#options.onRefused(remote, reasonOf(error))
-    })
-    return server
   }
 
-  #startHandshake(secure: tls.Server, pending: Pending): void {
-    const { socket, address } = pending
-    if (socket.destroyed) return
+  #sideOf(requestCert: boolean): TlsSide {
+    return this.#sides.getOrInsertComputed(requestCert, () =>
+      tlsSide('server', {
+        ...this.#contextOf(this.#certificate),
+        // A client may resume its session on another thread.
+        ticketKeys: randomBytes(TICKET_KEYS_BYTES),
+        requestCert,
+        // `#admits` rejects untrusted clients, and can report the reason.
+        rejectUnauthorized: false,
+      }),
+    )
+  }
+
+  /** `authorities` are the CAs that were trusted when the handshake began. */
+  #admits(
+    { socket, peer }: OpenSocket,
+    remote: string,
+    asks: CertificateDemand,
+    authorities: string | undefined,
+  ): boolean {
+    const chain = peer?.chain.map((one) => new X509Certificate(one))
+    const reason = asks === 'none' ? undefined : rejectionReason(peer, asks)
+    if (reason === undefined) {
+      if (chain === undefined) return true
+      this.#clients.add(socket, remote, chain)
+      const { authorities: present = '' } = this.#certificate
+      if (present !== authorities) this.#clients.trustOnly(present, [socket])
+      return !socket.destroyed
+    }
+    this.#options.onRefused(
+      remote,
+      reason,
+      peer?.distrust === 'CERT_HAS_EXPIRED' ? chain : undefined,
+    )
+    return false
+  }
+
+  #onFailed(pending: Pending, error: Error): void {
+    if (!this.#endHandshake(pending)) return
+    // Do not report port probes, which disconnect without sending anything.
+    if ('code' in error && error.code === 'ECONNRESET') return
+    this.#options.onRefused(pending.remote, reasonOf(error))
+  }
+
+  #settle(pending: Pending): void {
+    this.#endHandshake(pending)
+    const { onSettled } = pending
+    delete pending.onSettled
+    onSettled?.()
+  }
+
+  /** Returns false, and closes the connection, if there is no slot for its handshake. */
+  #beginHandshake(pending: Pending): boolean {
+    const { address } = pending
     if (this.#handshakeCount >= (this.#options.handshakesMax ?? HANDSHAKES_MAX)) {
       const evicted = this.#toEvictFor(address)
       this.#abort(evicted ?? pending, TOO_MANY)
-      if (evicted === undefined) return
+      if (evicted === undefined) return false
     }
     this.#handshakes.set(address, (this.#handshakes.get(address) ?? new Set()).add(pending))
     this.#handshakeCount++
     const onTimeout = () => this.#abort(pending, 'the TLS handshake timed out')
     pending.deadline = setTimeout(onTimeout, HANDSHAKE_MS)
-    secure.emit('connection', socket)
+    return true
   }
 
   /**
@@ -186,12 +219,14 @@ export class TlsListeners {
     this.#options.onRefused(pending.remote, reason)
   }
 
-  #endHandshake(pending: Pending): void {
+  /** Returns false if no handshake was in progress. */
+  #endHandshake(pending: Pending): boolean {
     const ofAddress = this.#handshakes.get(pending.address)
-    if (ofAddress?.delete(pending) !== true) return
+    if (ofAddress?.delete(pending) !== true) return false
     clearTimeout(pending.deadline)
     this.#handshakeCount--
     if (ofAddress.size === 0) this.#handshakes.delete(pending.address)
+    return true
   }
 
   #contextOf({ chain, key, authorities: ca }: TlsCertificate): tls.SecureContextOptions {
@@ -285,28 +320,14 @@ function identityCheck(options: TlsTrust['options'], accepted: Set<string>) {
   }
 }
 
-/** Returns the peer's certificate in DER format, or undefined if it presented no trusted one. */
-export function certificateOf(socket: net.Socket): Buffer | undefined {
-  if (!(socket instanceof nodeTls().TLSSocket) || !socket.authorized) return undefined
-  return socket.getPeerX509Certificate()?.raw
-}
-
 /** Returns the reason to reject a client, if any. With 'requested', a certificate is optional. */
-function rejectionReason(socket: tls.TLSSocket, asks: CertificateDemand): string | undefined {
-  if (socket.getPeerX509Certificate() === undefined) {
+function rejectionReason(peer: TlsPeer | undefined, asks: CertificateDemand): string | undefined {
+  if (peer === undefined) {
     if (asks === 'requested') return undefined
     return 'the client presented no certificate, but ssl.client.auth is required'
   }
-  if (socket.authorized) return undefined
-  const code = String(socket.authorizationError)
-  return `the client certificate is not trusted (${code}): check ssl.truststore`
-}
-
-/** Identifies a TCP connection to one port. A TLS socket has the same key as its TCP socket. */
-const keyOf = (socket: net.Socket) => `${remoteOf(socket)} ${socket.localAddress}`
-
-function remoteOf({ remoteAddress: host, remotePort: port }: net.Socket): string {
-  return host === undefined || port === undefined ? 'unknown' : hostPort({ host, port })
+  if (peer.distrust === undefined) return undefined
+  return `the client certificate is not trusted (${peer.distrust}): check ssl.truststore`
 }
 
 /** Translates OpenSSL's cryptic errors for common client misconfigurations. */

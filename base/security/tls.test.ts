@@ -4,9 +4,11 @@ import tls from 'node:tls'
 import type { ListenOptions, Network } from '../network.ts'
 import { realClock } from '../real/clock.ts'
 import { RealNetwork } from '../real/network.ts'
+import { localSockets, type Sockets } from '../real/sockets.ts'
 import { TlsListeners } from '../real/tls.ts'
 import { realDriver } from '../testing/driver.ts'
 import { networkSuite } from '../testing/network-suite.ts'
+import { describeSockets } from '../testing/network-threads.ts'
 import { skip } from '../testing/skip.ts'
 import { until } from '../testing/until.ts'
 import { makeAuthority, makeCertificate } from './certificate-maker.ts'
@@ -36,10 +38,12 @@ class TlsNetwork implements Network {
     newest: 'TLSv1.3',
     onRefused: (_remote, reason) => this.refused.push(reason),
   })
-  readonly network = new RealNetwork({
-    tls: this.tls,
-    trust: { authorities: authority.certificate, checksHost: true },
-  })
+  readonly network: RealNetwork
+
+  constructor(sockets: Sockets) {
+    const trust = { authorities: authority.certificate, checksHost: true }
+    this.network = new RealNetwork({ tls: this.tls, trust, sockets })
+  }
 
   listen(options: ListenOptions, accept: Parameters<Network['listen']>[1]) {
     return this.network.listen({ ...options, isEncrypted: true }, accept)
@@ -51,16 +55,16 @@ class TlsNetwork implements Network {
 }
 
 networkSuite('real, by TLS', () => ({
-  network: new TlsNetwork(),
+  network: new TlsNetwork(localSockets),
   host: '127.0.0.1',
   reusesMemory: true,
   ...realDriver,
 }))
 
-describe('security/tls', () => {
+describeSockets('security/tls', (place) => {
   const silent = { onBytes() {}, onDrain() {}, onClose() {} }
   async function listening() {
-    const network = new TlsNetwork()
+    const network = new TlsNetwork(place())
     const listener = await network.listen({ host: '127.0.0.1', port: 0 }, () => silent)
     return { network, listener, port: listener.port }
   }
@@ -123,7 +127,7 @@ describe('security/tls', () => {
         onRefused: (_remote, reason) => refused.push(reason),
       })
       const seen: (string | undefined)[] = []
-      const network = new RealNetwork({ tls: listeners })
+      const network = new RealNetwork({ tls: listeners, sockets: place() })
       const listener = await network.listen(
         { host: '127.0.0.1', port: 0, isEncrypted: true, asksCertificate: asks },
         ({ certificate }) => {
@@ -168,7 +172,7 @@ describe('security/tls', () => {
       onRefused: (_remote, reason) => refused.push(reason),
     })
     let accepted = 0
-    const listener = await new RealNetwork({ tls: listeners }).listen(
+    const listener = await new RealNetwork({ tls: listeners, sockets: place() }).listen(
       { host: '127.0.0.1', port: 0, isEncrypted: true, asksCertificate: 'required' },
       () => {
         accepted++
@@ -192,6 +196,52 @@ describe('security/tls', () => {
     await listener.close()
   })
 
+  it('rejects a client whose CA is removed during its handshake', async () => {
+    const theirs = authorityOf('theirs')
+    const refused: string[] = []
+    const own = authority.sign()
+    const listeners = new TlsListeners({
+      certificate: { ...own, authorities: theirs.certificate },
+      oldest: 'TLSv1.2',
+      newest: 'TLSv1.3',
+      onRefused: (_remote, reason) => refused.push(reason),
+    })
+    let settled = 0
+    const listener = await new RealNetwork({ tls: listeners, sockets: place() }).listen(
+      {
+        host: '127.0.0.1',
+        port: 0,
+        isEncrypted: true,
+        asksCertificate: 'required',
+        beforeHandshake(pending) {
+          pending.startHandshake()
+          listeners.renew({ ...own, authorities: authority.certificate })
+          return () => void settled++
+        },
+      },
+      () => assert.fail('the client is accepted'),
+    )
+    const { chain: cert, key } = theirs.sign()
+    const target = { port: listener.port, host: '127.0.0.1', ca: authority.certificate }
+    const socket = tls.connect({ ...target, cert, key }).on('error', () => {})
+    await until('it is closed', () => socket.resume().closed)
+    assert.match(refused.join(), /^[^,]*no longer trusted$/)
+    assert.equal(settled, 1)
+    await listener.close()
+  })
+
+  it('lets a client resume its session', async () => {
+    const { listener, port } = await listening()
+    const target = { port, host: '127.0.0.1', ca: authority.certificate }
+    const first = tls.connect(target).resume()
+    const session = await new Promise<Buffer>((resolve) => first.once('session', resolve))
+    const second = tls.connect({ ...target, session })
+    await new Promise((resolve) => second.once('secureConnect', resolve))
+    assert.ok(second.isSessionReused())
+    for (const socket of [first, second]) socket.destroy()
+    await listener.close()
+  })
+
   it('does not let one address take all handshake slots', async function () {
     if (process.platform !== 'linux') skip(this, 'only Linux has several loopback addresses')
     const refused: string[] = []
@@ -203,7 +253,10 @@ describe('security/tls', () => {
       onRefused: (remote) => refused.push(remote.split(':')[0]!),
     })
     const options = { host: '127.0.0.1', port: 0, isEncrypted: true }
-    const listener = await new RealNetwork({ tls: listeners }).listen(options, () => silent)
+    const listener = await new RealNetwork({ tls: listeners, sockets: place() }).listen(
+      options,
+      () => silent,
+    )
     const target = { host: '127.0.0.1', port: listener.port, localAddress: '127.0.0.2' }
     const held = Array.from({ length: 4 }, () => net.connect(target).on('error', () => {}))
     await until('the fourth is rejected', () => refused.length === 1)

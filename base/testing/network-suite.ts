@@ -18,6 +18,8 @@ export interface NetworkUnderTest extends Driver {
   readonly host: string
   /** Each connection reads into the same memory every time. */
   readonly reusesMemory?: true
+  /** The usual size of a write to the kernel, if it is not `WRITE_STEP_BYTES`. */
+  readonly stepBytes?: number
 }
 
 const LARGE_BYTES = 3_000_000
@@ -208,7 +210,7 @@ function bytesTests(deps: () => NetworkUnderTest, pair: MakePair): void {
     client.connection?.end()
     await deps().until(() => server.closes === 1)
     assert.ok(server.received.equals(Buffer.concat(sent)))
-    const steps = Math.ceil(server.receivedBytes / WRITE_STEP_BYTES)
+    const steps = Math.ceil(server.receivedBytes / (deps().stepBytes ?? WRITE_STEP_BYTES))
     assert.ok(seen.size >= 4 && seen.size <= 2 * steps, `${seen.size} values`)
   })
 

@@ -16,6 +16,7 @@ import { type LogLevel, realLogger } from '../../base/real/logger.ts'
 import { realNames, useNamesByDefault } from '../../base/real/names.ts'
 import { systemText } from '../../base/real/system-text.ts'
 import { ThreadPool } from '../../base/real/thread-pool.ts'
+import { NetworkThreads } from '../../base/real/threads/network-threads.ts'
 import { realWorld } from '../../base/real/world.ts'
 import { HANG_MS } from '../../base/timings.ts'
 import { clusterApi } from '../../http/cluster-api.ts'
@@ -77,23 +78,29 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   const metrics = new PrometheusMetrics(realClock, { hasProcess: true })
   const logger = realLogger({ level: options.level })
   logOpenFileLimit(logger)
-  const { rpc, network, httpTls, certificateEndsMs, tlsFailures } = transportsOf(settings, logger)
+  // A node that cannot persist its metadata, or has lost a network thread, exits.
+  const onFatal = (error: unknown) => {
+    printStatus(`odradek: fatal error: ${messageOf(error)}`)
+    process.exit(error instanceof UserError ? error.exitCode : 1)
+  }
+  const networkThreads = new NetworkThreads({ onFailure: onFatal })
+  const { rpc, network, httpTls, certificateEndsMs, tlsFailures } = transportsOf(
+    settings,
+    logger,
+    networkThreads,
+  )
   // Under `odradek dev`, `odradek chaos cut` can partition the network between nodes.
   const cuts = new CutList(cutsFileOf(file))
   const links = profile === 'dev' ? new CutRpc(rpc, (address) => cuts.has(address)) : rpc
   const world = {
-    ...realWorld({ logger, rpc: links, ...(network && { network }) }),
+    ...realWorld({ logger, rpc: links, network }),
+    networkThreads,
     workers: new ThreadPool(logger, new URL(WORKER_SCRIPT, import.meta.url)),
     isHeapFull: watchHeap(heapLimitBytes()),
     certificateEndsMs,
     tlsFailures,
   }
   warnOfLocalhost(settings, logger)
-  // A node that cannot persist its metadata could not be trusted later, so it exits.
-  const onFatal = (error: unknown) => {
-    printStatus(`odradek: fatal error: ${messageOf(error)}`)
-    process.exit(error instanceof UserError ? error.exitCode : 1)
-  }
   // Start HTTP first, so that liveness and readiness probes get responses while logs load.
   const admin = await listenForHttp(settings, logger, httpTls).catch((error: unknown) => {
     throw withOwner(error)

@@ -12,6 +12,7 @@ import { RealNetwork } from '../../base/real/network.ts'
 import { realWorld } from '../../base/real/world.ts'
 import { makeAuthority, makeCertificate } from '../../base/security/certificate-maker.ts'
 import { SimLogger } from '../../base/sim/logger.ts'
+import { describeSockets } from '../../base/testing/network-threads.ts'
 import { skipWithout } from '../../base/testing/skip-without.ts'
 import { until } from '../../base/testing/until.ts'
 import { SASL_AUTHENTICATION_FAILED } from '../../base/wire/errors.ts'
@@ -49,7 +50,7 @@ function issue(issuer: Issuer, uris: readonly string[] = []) {
 /** Formats PEM as Kafka's documentation shows it in a properties file. */
 const inline = (pem: string) => pem.trim().replaceAll('\n', ' \\\n  ')
 
-describe('cli/server/transports', () => {
+describeSockets('cli/server/transports', (place) => {
   const root = authorityOf('root')
   const clientCa = authorityOf('clients', root)
   const publicCa = authorityOf('public')
@@ -91,9 +92,9 @@ describe('cli/server/transports', () => {
   /** Returns the port of each client listener. */
   async function start(settings: Settings): Promise<number[]> {
     const logger = new SimLogger()
-    transports = transportsOf(settings, logger)
+    transports = transportsOf(settings, logger, place())
     const { rpc, network } = transports
-    const world = realWorld({ logger, rpc, network: network! })
+    const world = realWorld({ logger, rpc, network })
     node = await Node.start(world, settings, (error) => assert.ifError(error))
     return node.endpoints.map(({ port }) => port)
   }

@@ -5,6 +5,7 @@ import { UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { RealNetwork } from '../../base/real/network.ts'
+import type { Sockets } from '../../base/real/sockets.ts'
 import { TlsListeners } from '../../base/real/tls.ts'
 import { nodeSecurity } from '../../kafka/config/node-security.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
@@ -22,8 +23,7 @@ import { CertificateReloader } from './certificate-reload.ts'
 
 export interface Transports {
   readonly rpc: GrpcRpc
-  /** Undefined if no client listener uses TLS. */
-  readonly network: RealNetwork | undefined
+  readonly network: RealNetwork
   /** Undefined unless the node serves HTTPS. */
   readonly httpTls: TlsListeners | undefined
   /** Returns when the first of this node's certificates expires, or undefined if it has none. */
@@ -44,7 +44,7 @@ const HTTP = 'http.address'
  * Each listener reloads its certificates independently, so that an invalid file of one listener
  * does not hold up the renewal of another. Throws UserError for problems the operator must fix.
  */
-export function transportsOf(settings: Settings, logger: Logger): Transports {
+export function transportsOf(settings: Settings, logger: Logger, sockets?: Sockets): Transports {
   const reloaders: Pick<CertificateReloader<Expiring>, 'current' | 'start'>[] = []
   const watch = <T extends Expiring>(
     listener: string,
@@ -90,6 +90,7 @@ export function transportsOf(settings: Settings, logger: Logger): Transports {
     clock: realClock,
     logger,
     takesPlain,
+    sockets,
     ...(nodes && { certificates: nodes }),
     ...(controller !== undefined && { versions: versionsOf(settings.forListener(controller)) }),
   })
@@ -103,7 +104,7 @@ export function transportsOf(settings: Settings, logger: Logger): Transports {
     rpc,
     httpTls,
     tlsFailures,
-    network: tls.size === 0 ? undefined : new RealNetwork({ tls }),
+    network: new RealNetwork({ tls, sockets }),
     certificateEndsMs: () =>
       reloaders.length === 0 ? undefined : firstExpiry(reloaders.map(({ current }) => current)),
   }

@@ -1,6 +1,7 @@
 /** Lets one HTTP server accept both TLS and plaintext, which it tells apart by the first byte. */
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
+import { localSockets } from '../../base/real/sockets.ts'
 import type { TlsListeners } from '../../base/real/tls.ts'
 
 const TLS_HANDSHAKE = 0x16
@@ -13,7 +14,7 @@ export function acceptTls(server: Server, tls: TlsListeners): void {
   const serveHttp = (socket: Socket) => {
     for (const listener of httpListeners) listener.call(server, socket)
   }
-  const handshakes = tls.server(serveHttp)
+  const handshakes = tls.server(localSockets, ({ socket }) => serveHttp(socket))
   server.on('connection', (socket) => {
     const destroy = () => socket.destroy()
     socket.on('error', destroy)

@@ -104,7 +104,9 @@ describe('kafka/config/describe', () => {
       if (theirs.mode !== undefined) assert.equal(own.mode, theirs.mode, own.name)
       assert.equal(own.isInternal, theirs.internal === true, own.name)
       const rule = theirs.type === 'LIST' ? undefined : theirs.validator
-      if (rule !== undefined) assert.equal(own.validator?.describe(), rule, own.name)
+      // Unlike a Kafka broker, a node can do without network threads.
+      if (own.name === 'num.network.threads') assert.equal(own.validator?.describe(), '[0,...]')
+      else if (rule !== undefined) assert.equal(own.validator?.describe(), rule, own.name)
       if (theirs.kind === 'topic') {
         const synonyms = (theirs.synonyms ?? []).map((one) =>
           typeof one === 'string' ? { name: one, times: 1 } : one,

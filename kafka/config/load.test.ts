@@ -36,7 +36,9 @@ describe('kafka/config/load', () => {
     ])
     assert.deepEqual(settings.logDirectories, ['/tmp/kraft-combined-logs'])
     assert.deepEqual(settings.voters, [])
-    assert.ok(settings.notes.some((note) => note.startsWith('num.network.threads is accepted')))
+    assert.ok(
+      settings.notes.some((note) => note.startsWith('socket.send.buffer.bytes is accepted')),
+    )
   })
 
   it('reports all problems together, and none that only follows from another', async () => {

@@ -7,6 +7,7 @@
  * and every lane may use a small share even when the others have used up the budget.
  */
 import type { Clock } from '../../base/clock.ts'
+import type { SocketThread } from '../../base/network.ts'
 import type { MemoryAccountant } from './memory.ts'
 
 /** A request of this size needs credit. It is the size of a full TLS record. */
@@ -20,6 +21,7 @@ const POWERS = 23
 export interface Applicant {
   /** True while its cost is only a guess. Such applicants have lanes of their own. */
   readonly isNew: boolean
+  readonly thread?: SocketThread | undefined
   /** Called between turns, when the applicant has its credit or may do its work. */
   onAdmitted(): void
 }
@@ -155,10 +157,23 @@ export class AdmissionQueue {
     this.#deps.clock.soon(() => this.#startTurn())
   }
 
+  /** The turn of a socket on a network thread lasts until that thread has read what there is. */
+  #endTurnOf(claim: Claim): void {
+    const { thread } = claim.applicant
+    if (thread === undefined) this.#enter(claim, 'lapsed', 0)
+    else if (this.#lanes.some(({ waiting }) => waiting.size > 0)) {
+      thread.afterReading(() => {
+        const lapses = claim.state === 'reading' && !this.#deps.memory.isExhausted
+        if (lapses) this.#enter(claim, 'lapsed', 0)
+        this.#schedule()
+      })
+    }
+  }
+
   #startTurn(): void {
     this.#isScheduled = false
     if (!this.#deps.memory.isExhausted) {
-      for (const claim of this.#reading) this.#enter(claim, 'lapsed', 0)
+      for (const claim of this.#reading) this.#endTurnOf(claim)
     } else if (this.waitingCount > 0) this.#deps.memory.wait(this)
     this.#workBytes = 0
     for (const lane of this.#lanes) lane.workBytes = 0

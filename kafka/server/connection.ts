@@ -14,7 +14,7 @@
  */
 
 import type { Timer } from '../../base/clock.ts'
-import type { Connection, ConnectionHandler } from '../../base/network.ts'
+import type { Connection, ConnectionHandler, SocketThread } from '../../base/network.ts'
 import type { Flushable } from '../../base/turn.ts'
 import type { BatchSummaries } from '../../base/wire/batch/batch-summary.ts'
 import { SIZE_BYTES } from '../../base/wire/frame.ts'
@@ -169,6 +169,10 @@ export class KafkaConnection
   }
 
   // Admission
+
+  get thread(): SocketThread | undefined {
+    return this.#socket.thread
+  }
 
   get isNew(): boolean {
     return this.#workBytes === undefined

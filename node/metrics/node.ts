@@ -67,8 +67,13 @@ const WORKERS: readonly Family[] = [
   {
     name: 'odradek_worker_busy_ratio',
     type: 'gauge',
-    help: 'Event loop utilization of the thread since the last scrape, from 0 to 1.',
-    collect: (source, emit) => emit({ worker: 'main' }, source.busyRatio()),
+    help:
+      'Utilization of the thread since the last scrape, from 0 to 1. The event loop is `main`, ' +
+      'and the network threads are `network-0` and so on.',
+    collect(source, emit) {
+      for (const [at, ratio] of source.busyRatios().entries())
+        emit({ worker: at === 0 ? 'main' : `network-${at - 1}` }, ratio)
+    },
   },
 ]
 

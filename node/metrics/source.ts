@@ -5,6 +5,7 @@
 
 import type { Clock } from '../../base/clock.ts'
 import type { Collection, Histogram, Labels, MetricType } from '../../base/metrics.ts'
+import type { ThreadLoad } from '../../base/network.ts'
 import { FixedLabels } from '../../base/real/exposition.ts'
 import { inBackground, type Steps, walk } from '../../base/slices.ts'
 import type { World } from '../../base/world.ts'
@@ -30,7 +31,9 @@ const PARTITION_SERIES_MAX = 2000
 /** Cached so that concurrent scrapes see the same value. */
 const LOAD_KEPT_MS = 1000
 
-export type SourceDeps = Pick<World, 'clock' | 'certificateEndsMs'>
+type Load = Pick<ThreadLoad, 'activeMs' | 'idleMs'>
+
+export type SourceDeps = Pick<World, 'clock' | 'certificateEndsMs' | 'networkThreads'>
 
 export class Source {
   readonly node: Node
@@ -39,15 +42,18 @@ export class Source {
   readonly lags: GroupLags
   replicas = new ReplicaTotals()
   readonly #labels = new WeakMap<Partition, FixedLabels>()
-  #load = performance.eventLoopUtilization()
+  readonly #networkThreads: SourceDeps['networkThreads']
+  #loads: readonly Load[]
   #loadAtMs = Number.NEGATIVE_INFINITY
-  #busy = 0
+  #busy: readonly number[] = []
   #refreshing: Promise<void> | undefined
 
   constructor(node: Node, deps: SourceDeps) {
     this.node = node
     this.certificateEndsMs = () => deps.certificateEndsMs?.()
     this.clock = deps.clock
+    this.#networkThreads = deps.networkThreads
+    this.#loads = this.#readLoads()
     this.lags = new GroupLags(node, deps.clock)
   }
 
@@ -90,16 +96,25 @@ export class Source {
     return this.node.quorum.leaderId === this.node.settings.nodeId
   }
 
-  /** Returns the event loop utilization since the previous scrape. */
-  busyRatio(): number {
+  /** The utilization since the previous scrape of the event loop, and of each network thread. */
+  busyRatios(): readonly number[] {
     const nowMs = this.clock.monotonicMs()
     if (nowMs - this.#loadAtMs > LOAD_KEPT_MS) {
-      const load = performance.eventLoopUtilization()
-      this.#busy = performance.eventLoopUtilization(load, this.#load).utilization
-      this.#load = load
+      const loads = this.#readLoads()
+      this.#busy = loads.map(({ activeMs, idleMs }, at) => {
+        const before = this.#loads[at] ?? { activeMs: 0, idleMs: 0 }
+        const busyMs = activeMs - before.activeMs
+        return busyMs > 0 ? Math.min(1, busyMs / (busyMs + idleMs - before.idleMs)) : 0
+      })
+      this.#loads = loads
       this.#loadAtMs = nowMs
     }
     return this.#busy
+  }
+
+  #readLoads(): Load[] {
+    const { active: activeMs, idle: idleMs } = performance.eventLoopUtilization()
+    return [{ activeMs, idleMs }, ...(this.#networkThreads?.loads() ?? [])]
   }
 }
 

@@ -20,10 +20,11 @@ const RULE = `\n${'-'.repeat(80)}\n\n`
 
 /**
  * Bundles that are separate, so that they do not slow down the start of every command: the process
- * that decodes records for the HTTP API, the worker threads, and the providers for IAM roles.
+ * that decodes records for the HTTP API, the threads, and the providers for IAM roles.
  */
 const CHUNKS = {
   'worker-thread': 'cli/server/worker-thread.ts',
+  'network-thread': 'base/real/threads/network-thread.ts',
   decoder: 'http/decoder/main.ts',
   aws: 'base/real/aws-providers.ts',
 }

@@ -1,5 +1,15 @@
 /** Broker settings for listeners, connections and requests. */
-import { bool, FIXED, int, list, long, PER_BROKER, type Setting, text } from '../definition.ts'
+import {
+  bool,
+  CLUSTER,
+  FIXED,
+  int,
+  list,
+  long,
+  PER_BROKER,
+  type Setting,
+  text,
+} from '../definition.ts'
 import { anyList, atLeast } from '../validators.ts'
 
 export const NETWORK_SETTINGS: readonly Setting[] = [
@@ -27,6 +37,12 @@ export const NETWORK_SETTINGS: readonly Setting[] = [
   ).is('The addresses to listen on, as NAME://host:port. An empty host binds all interfaces.', {
     kafkaDefault: 'PLAINTEXT://:9092',
   }),
+  int('num.network.threads', null, atLeast(0), CLUSTER).is(
+    'The number of threads that own the sockets of clients and of replication, with their TLS, ' +
+      'up to one for each available CPU. The default is 0 below four CPUs and on Windows, 2 ' +
+      'with four or five, and otherwise 3. A change applies to new connections.',
+    { kafkaDefault: '3' },
+  ),
   long('queued.max.request.bytes', -1, null, FIXED).is(
     'The memory limit for incoming requests and unsent responses, across all connections. At ' +
       'the limit, the node applies backpressure by no longer reading requests. -1 means 256 ' +

@@ -64,7 +64,6 @@ a node does this work on its one event loop.
   log.cleaner.threads int 1 cluster >=0
   num.recovery.threads.per.data.dir int 2 cluster >=1
   background.threads int 10 cluster >=1
-  num.network.threads int 3 cluster >=1
   num.replica.alter.log.dirs.threads int - fixed
   num.replica.fetchers int 1 cluster >=1
 
