@@ -148,7 +148,9 @@ describe('chaos-tests/upgrade: security', function () {
 
   it('upgrades and rolls back a secured cluster without a change', async () => {
     await using group = await start(3, old, (at, ports) => {
-      return { ...withPasswords(ports), ...linksOf(at + 1) }
+      // The previous release ignores the threads, so its sockets meet both kinds of peer.
+      const threads = at > 0 && { 'num.network.threads': '2' }
+      return { ...withPasswords(ports), ...linksOf(at + 1), ...threads }
     })
     await using admin = await prepare(group)
     await grant(admin)

@@ -21,6 +21,9 @@ interface Definition {
   readonly commands?: readonly string[]
 }
 
+/** Gives network threads to the real nodes of a command, as a machine with four cores would. */
+const THREADS = 'ODRADEK_NUM_NETWORK_THREADS=2'
+
 /** At most 12 parts, each of at most 20 minutes on two idle cores, and three hours in all. */
 const CHECKED: readonly Definition[] = [
   {
@@ -40,6 +43,7 @@ const CHECKED: readonly Definition[] = [
     suites: /^chaos-tests\/(durability|cluster)\//,
     commands: [
       'node chaos-tests/durability/kill.ts --kills 10 --seed $SEED',
+      `${THREADS} node chaos-tests/durability/kill.ts --kills 10 --seed $SEED`,
       'node chaos-tests/durability/copies.ts --kills 2 --records 20000 --seed $SEED',
       'node chaos-tests/durability/flips.ts --flips 200 --seed $SEED',
       'node chaos-tests/durability/cluster-flips.ts --flips 400 --minutes 5 --seed $SEED',
@@ -59,7 +63,7 @@ const CHECKED: readonly Definition[] = [
     name: 'clients',
     description: 'Real clients against three nodes, and the same year and requests on Apache Kafka',
     commands: [
-      'npm run interop -- --nodes 3',
+      `${THREADS} npm run interop -- --nodes 3`,
       'npm run interop -- --differential',
       'node tools/compat/year/run.ts --peer both',
     ],
