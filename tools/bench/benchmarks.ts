@@ -10,6 +10,7 @@ import { startBenchmark } from './broker/start.ts'
 import { CHURN_BENCHMARKS } from './churn/churn.ts'
 import { BULK_BENCHMARKS } from './cluster/bulk.ts'
 import { DELIVERY_BENCHMARKS } from './cluster/delivery.ts'
+import { EVENT_LOOP_BENCHMARKS } from './cluster/event-loop.ts'
 import { FAILOVER_BENCHMARKS } from './cluster/failover.ts'
 import { FEED_BENCHMARKS } from './cluster/feed.ts'
 import { KEYED_BENCHMARKS } from './cluster/keyed.ts'
@@ -28,6 +29,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   { name: 'idle', run: idleBenchmark },
   { name: 'wide', run: wideBenchmark },
   ...REQUEST_BENCHMARKS,
+  ...EVENT_LOOP_BENCHMARKS,
   ...PERF_TOOLS_BENCHMARKS,
   ...DELIVERY_BENCHMARKS,
   ...KEYED_BENCHMARKS,

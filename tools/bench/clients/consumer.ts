@@ -3,13 +3,14 @@
  * every request. Records are counted but not decoded: all batches have the same size, so the number
  * of bytes returned for a partition determines its next offset.
  */
-import { connect, type Socket } from 'node:net'
+import type { Socket } from 'node:net'
 import { requestHeaderCodecs } from '../../../base/wire/header.ts'
 import { fetch } from '../../../base/wire/messages/01-fetch.ts'
 import type { Written } from '../../../base/wire/schema.ts'
 import { Writer } from '../../../base/wire/writer.ts'
 import { FetchScan } from './fetch-scan.ts'
 import type { LoadJob } from './load-job.ts'
+import { socketFor } from './load-socket.ts'
 
 const VERSION = 12
 const CLIENT_ID = 'bench'
@@ -33,14 +34,14 @@ export class Consumer {
   #sentAtMs = 0
 
   constructor(owner: ConsumerOwner, batchBytes: number) {
-    const { port, partitions, fromOffset } = owner.job
+    const { partitions, fromOffset } = owner.job
     this.#owner = owner
     this.#batchBytes = batchBytes
     this.#offsets = new Array<number>(partitions).fill(fromOffset)
     this.#scan = new FetchScan((partition, error, recordBytes) =>
       this.#onRecords(partition, error, recordBytes),
     )
-    this.#socket = connect({ port, host: '127.0.0.1', noDelay: true })
+    this.#socket = socketFor(owner.job)
     this.#socket.on('data', (chunk: Buffer) => this.#receive(chunk))
     this.#socket.on('error', (error) => owner.fail(String(error)))
     this.#socket.on('close', () => {

@@ -5,6 +5,8 @@ export interface LoadJob {
   /** `consume` reads all partitions in each request. */
   kind: 'produce' | 'consume'
   port: number
+  /** Enables TLS, with the CA certificate in this file. */
+  authority?: string
   topic: string
   partitions: number
   connections: number

@@ -4,10 +4,11 @@
  * Responses on a connection arrive in request order, so a queue of send times is enough to compute
  * latencies.
  */
-import { connect, type Socket } from 'node:net'
+import type { Socket } from 'node:net'
 import { CORRELATION_POSITION, produceError, produceFrame } from '../../rig/frames.ts'
 import { Consumer } from './consumer.ts'
 import type { LoadJob, LoadResult } from './load-job.ts'
+import { socketFor } from './load-socket.ts'
 import { sampleBatch } from './sample-batches.ts'
 
 const HEAD_BYTES = 256
@@ -92,7 +93,7 @@ class Connection {
   constructor(load: Load, targets: Target[]) {
     this.#load = load
     this.#targets = targets
-    this.#socket = connect({ port: load.job.port, host: '127.0.0.1', noDelay: true })
+    this.#socket = socketFor(load.job)
     this.#socket.on('data', (chunk: Buffer) => this.#receive(chunk))
     this.#socket.on('error', (error) => load.fail(String(error)))
     this.#socket.on('close', () => {

@@ -1,6 +1,5 @@
 /** Bulk producers of large JSON batches, beside a small service on another topic. */
 import { randomBytes } from 'node:crypto'
-import { readFileSync } from 'node:fs'
 import { until } from '../../../base/testing/until.ts'
 import type { Codec } from '../../../base/wire/batch/compression.ts'
 import { connect, json, string, topic } from '../../../libraries/client/client.ts'
@@ -11,7 +10,7 @@ import { sampleBatch } from '../clients/sample-batches.ts'
 import { type Benchmark, casesOf, type Results } from '../harness/benchmark.ts'
 import { runLoadProcess } from '../harness/measure.ts'
 import { watchStalls } from '../harness/stalls.ts'
-import { usageOf, warmUpServers } from '../harness/warm-up.ts'
+import { warmUpServers } from '../harness/warm-up.ts'
 import { makeReplicatedTopic } from './failover.ts'
 
 /** Partitions and connections are those of each node. */
@@ -142,17 +141,13 @@ export async function measureBulk(
 ): Promise<Results> {
   const job = { ...LOAD, ...shape, isJson: true, seconds, warmSeconds: 1 }
   const batchBytes = sampleBatch({ ...job, codec: 'none', port: 0, topic: '' }).length
-  const pids = group.nodes.map(({ pid }) => pid)
   const stalls = await watchStalls(group)
   const stopService = await startService(group, shape)
-  const [usage, loopBefore] = [usageOf(pids), mainThreadSeconds(pids)]
-  const { totalSeconds } = usage()
   const runs = await Promise.all(
     group.nodes.map(({ pid, ports }, at) =>
       runLoadProcess({ ...job, port: ports.kafka, topic: `bulk-${at}` }, [pid]),
     ),
   )
-  const loopShare = (mainThreadSeconds(pids) - loopBefore) / (usage().totalSeconds - totalSeconds)
   const latencies = await stopService(seconds)
   for (const { error } of runs) if (error !== undefined) throw new Error(error)
   const gigabytes = runs.reduce((sum, { requests }) => sum + (requests * batchBytes) / 1e9, 0)
@@ -160,18 +155,13 @@ export async function measureBulk(
   return {
     'MB/s': (gigabytes * 1000) / runs[0]!.seconds,
     'CPU s/GB': cpu,
-    'event loop s/GB': cpu * loopShare,
+    'event loop s/GB': runs.reduce((sum, { loopSeconds }) => sum + loopSeconds, 0) / gigabytes,
     'service p50 ms': quantile(latencies, 0.5),
     'service p99 ms': quantile(latencies, 0.99),
     'service max ms': Math.max(...latencies),
     'peak MB': Math.max(...runs.map(({ peakBytes }) => peakBytes)) / 1e6,
     ...(await stalls()),
   }
-}
-
-function mainThreadSeconds(pids: readonly number[]): number {
-  const read = (pid: number) => readFileSync(`/proc/${pid}/task/${pid}/schedstat`, 'latin1')
-  return pids.reduce((sum, pid) => sum + Number.parseInt(read(pid), 10) / 1e9, 0)
 }
 
 /** The result stops the service, and returns the delivery latencies of its last seconds. */

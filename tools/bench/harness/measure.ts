@@ -18,6 +18,12 @@ export function cpuSecondsOf(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0)
 }
 
+/** The CPU seconds of the main threads of the processes, which run their event loops. */
+export function loopSecondsOf(pids: readonly number[]): number {
+  const read = (pid: number) => readFileSync(`/proc/${pid}/task/${pid}/schedstat`, 'latin1')
+  return pids.reduce((sum, pid) => sum + Number.parseInt(read(pid), 10) / 1e9, 0)
+}
+
 /** User and system seconds of a process. */
 export const cpuSeconds = (pid: number): number => statSeconds(pid, 11)
 
@@ -95,6 +101,7 @@ async function echoesPerSecond(): Promise<number> {
 /** The result of one load run, with the resources that the servers used. */
 export interface Run extends LoadResult {
   cpuSeconds: number
+  loopSeconds: number
   stealSeconds: number
   peakBytes: number
 }
@@ -107,12 +114,14 @@ export async function runLoadProcess(job: LoadJob, pids: readonly number[]): Pro
   })
   const timer = setTimeout(() => child.kill('SIGKILL'), LOAD_LIMIT_MS)
   let cpuBefore = cpuSecondsOf(pids)
+  let loopBefore = loopSecondsOf(pids)
   let stealBefore = stealSeconds()
   try {
     const result = await new Promise<LoadResult>((resolve, reject) => {
       child.on('message', (message: { phase?: string; result?: LoadResult }) => {
         if (message.phase === 'measuring' && job.warmSeconds > 0) {
           cpuBefore = cpuSecondsOf(pids)
+          loopBefore = loopSecondsOf(pids)
           stealBefore = stealSeconds()
         }
         if (message.result !== undefined) resolve(message.result)
@@ -123,6 +132,7 @@ export async function runLoadProcess(job: LoadJob, pids: readonly number[]): Pro
     return {
       ...result,
       cpuSeconds: cpuSecondsOf(pids) - cpuBefore,
+      loopSeconds: loopSecondsOf(pids) - loopBefore,
       stealSeconds: stealSeconds() - stealBefore,
       peakBytes: Math.max(...pids.map(peakResidentBytes)),
     }

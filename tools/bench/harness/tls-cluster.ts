@@ -1,4 +1,4 @@
-/** Starts three nodes that use TLS for clients, for replication and for their quorum. */
+/** Starts nodes that use TLS for clients, for replication and for their quorum. */
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../../../base/testing/free-ports.ts'
@@ -13,16 +13,21 @@ export interface ClientAccess {
   readonly properties: readonly string[]
 }
 
+export interface TlsAccess extends ClientAccess {
+  /** The file with the CA certificate. */
+  readonly authority: string
+}
+
 /** The nodes keep their plaintext listeners, through which a benchmark creates its topics. */
-export async function startWithTls(options: ServerOptions): Promise<ClientAccess> {
+export async function startWithTls(options: ServerOptions, count = 3): Promise<TlsAccess> {
   const folder = temporaryDirectory('tls')
   process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
   const { authority, clusterId } = prepareSecurity(folder, [1, 2, 3])
   const trust = { 'ssl.truststore.type': 'PEM', 'ssl.truststore.location': authority }
-  const addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
+  const addresses = (await freePorts(count)).map((port) => `127.0.0.1:${port}`)
   const group = await ServerGroup.start({
     ...options,
-    count: 3,
+    count,
     propertiesOf: (at, { kafka, controller }) => {
       const clients = `PLAINTEXT://127.0.0.1:${kafka},SSL://${addresses[at]}`
       return {
@@ -40,5 +45,10 @@ export async function startWithTls(options: ServerOptions): Promise<ClientAccess
     },
   })
   const settings = Object.entries({ 'security.protocol': 'SSL', ...trust })
-  return { group, bootstrap: addresses.join(','), properties: settings.map((one) => one.join('=')) }
+  return {
+    group,
+    authority,
+    bootstrap: addresses.join(','),
+    properties: settings.map((one) => one.join('=')),
+  }
 }
