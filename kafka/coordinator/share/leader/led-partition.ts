@@ -107,7 +107,7 @@ interface Loaded {
   readonly state: SharePartition
   readonly stateEpoch: number
   readonly tasks: Record<
-    'lockWrite' | 'deadline' | 'idle' | 'scan' | 'deadLetterPause',
+    'minorWrite' | 'deadline' | 'idle' | 'scan' | 'deadLetterPause',
     ScheduledTask
   >
   /** The time for which the task `deadline` is set. */
@@ -123,8 +123,8 @@ const RETRY_MAX_MS = 1000
 const DEAD_LETTER_RETRY_MAX_MS = 5000
 /** An idle share-partition frees its cached batches after this time. */
 const IDLE_MS = 5000
-/** New locks are stored after this time, unless another write has carried them. */
-const STORE_LOCKS_MS = 25
+/** Minor changes are stored after this time, unless another write has carried them. */
+const MINOR_WRITE_MS = 25
 /** The keys of new records are read after this time, unless a fetch has needed them. */
 const SCAN_AFTER_MS = 20
 
@@ -265,11 +265,16 @@ export class LedPartition implements Flushable, DataWaiter {
     const delivery = state.acquire(this.#reader, budget, this.#permits.available)
     this.#permits.use(delivery.count, delivery.isLimited ? state.readyCount : 0)
     if (state.isKeyed) this.#reader.forget(state.inFlight.startOffset)
-    if (state.hasNewLocks && !tasks.lockWrite.isSet) timers.set(tasks.lockWrite, STORE_LOCKS_MS)
+    this.#storeSoon(phase)
     this.#arm(phase)
     if (state.hasChanges) this.#deps.turn.stores(this)
     if (delivery.acquired.length > 0 || !tasks.idle.isSet) timers.set(tasks.idle, IDLE_MS)
     return delivery.acquired.length > 0 ? delivery : undefined
+  }
+
+  #storeSoon({ state, tasks: { minorWrite } }: Loaded): void {
+    if (state.hasMinorChanges && !minorWrite.isSet)
+      this.#deps.timers.set(minorWrite, MINOR_WRITE_MS)
   }
 
   #scanKeys({ state }: Loaded): void {
@@ -364,7 +369,8 @@ export class LedPartition implements Flushable, DataWaiter {
       const isLeading = this.replica.reads.checkReader(-1) === NONE
       const isBusy = [ACQUIRED, ARCHIVING].some((one) => (this.inFlight?.count(one) ?? 0) > 0)
       if (isLeading && isBusy) return
-      if (isLeading && loaded?.state.unreserve()) void this.#write(loaded)
+      const isUnwritten = () => loaded?.state.unreserve() || loaded?.state.hasMinorChanges
+      if (isLeading && loaded !== undefined && isUnwritten()) void this.#write(loaded)
       else this.close()
     }
   }
@@ -376,7 +382,7 @@ export class LedPartition implements Flushable, DataWaiter {
     const [phase, loaded] = [this.#phase, this.#loaded]
     this.#phase = { name: 'closed' }
     // This write is fenced if the next leader has already loaded the state.
-    if (loaded?.state.hasNewLocks && this.#cancellations?.unreplicated === undefined) {
+    if (loaded?.state.hasMinorChanges && this.#cancellations?.unreplicated === undefined) {
       void states.perform(this.#changesOf(loaded))
     }
     if (loaded !== undefined) this.#deps.scanBudget.release(loaded.state)
@@ -454,7 +460,9 @@ export class LedPartition implements Flushable, DataWaiter {
       state: new SharePartition({ ...this.#deps, ...own }, result),
       stateEpoch: result.stateEpoch,
       tasks: {
-        lockWrite: new ScheduledTask(() => loaded.state.hasNewLocks && this.#requireWrite(loaded)),
+        minorWrite: new ScheduledTask(
+          () => loaded.state.hasMinorChanges && this.#requireWrite(loaded),
+        ),
         deadline: new ScheduledTask(() => {
           loaded.armedForMs = Number.POSITIVE_INFINITY
           loaded.state.expire()
@@ -469,6 +477,7 @@ export class LedPartition implements Flushable, DataWaiter {
           if (this.replica.reads.checkReader(this.#leaderEpoch) !== NONE) return
           if (!this.#knowsCancellations(loaded)) return
           this.#scanKeys(loaded)
+          this.#storeSoon(loaded)
           this.#wake()
         }),
         deadLetterPause: new ScheduledTask(() => this.#requireWrite(loaded)),
@@ -494,7 +503,7 @@ export class LedPartition implements Flushable, DataWaiter {
     const { states, probe } = this.#deps
     const replies = loaded.nextWrite ?? []
     const write = this.#changesOf(loaded)
-    this.#deps.timers.cancel(loaded.tasks.lockWrite)
+    this.#deps.timers.cancel(loaded.tasks.minorWrite)
     loaded.write = replies
     loaded.nextWrite = undefined
     let endsDoubt = loaded.name === 'in-doubt'

@@ -133,12 +133,15 @@ export class SharePartition {
   }
 
   get hasChanges(): boolean {
-    return this.#hasChanges || this.#flight.hasFinished || this.#keyed?.turns.needsWrite === true
+    return this.#hasChanges || (this.#keyed?.turns.needsWrite ?? this.#flight.hasFinished)
   }
 
-  /** True if locks should be stored. That can wait, because most jobs end first. */
-  get hasNewLocks(): boolean {
-    return this.#hasNewLocks
+  /**
+   * True if there are new locks to store, or offsets without a job that a queue has passed. That
+   * can wait, because most often the end of a job needs a write first.
+   */
+  get hasMinorChanges(): boolean {
+    return this.#hasNewLocks || (this.isKeyed && this.#flight.hasFinished)
   }
 
   get isKeyed(): boolean {

@@ -146,6 +146,7 @@ export class JobIndex {
   /** Returns the lowest offsets from `fromOffset` on, of the jobs of one kind or of all. */
   offsets(fromOffset: number, countMax: number, which: 'delayed' | 'outcomes' | 'all'): number[] {
     const found: number[] = []
+    if (which === 'outcomes' && this.#ends.length === 0) return found
     for (let slot = this.#slotFrom(fromOffset); slot < this.#used; slot++) {
       const state = this.#states[slot]
       if (state === REMOVED || (which === 'delayed' && state !== DELAYED)) continue
@@ -172,25 +173,25 @@ export class JobIndex {
     this.#rebuild()
   }
 
-  /** Removes the jobs for which `test` is true, and frees memory if most are gone. */
+  /** Removes the jobs for which `test` is true, and frees memory. `test` must not keep a job. */
   removeIf(test: (job: IndexedJob) => boolean): void {
+    const job = blankJob()
     for (let slot = 0; slot < this.#used; slot++) {
-      if (this.#states[slot] !== REMOVED && test(this.#jobAt(slot))) this.#remove(slot)
+      if (this.#states[slot] !== REMOVED && test(this.#jobAt(slot, job))) this.#remove(slot)
     }
     if (this.#states.length > CAPACITY_MIN + 4 * this.#size) this.#rebuild()
   }
 
-  #jobAt(slot: number): IndexedJob {
+  #jobAt(slot: number, job = blankJob()): IndexedJob {
     const hasEnded = this.#states[slot] === ENDED
-    return {
-      offset: this.#offsets[slot]!,
-      keyId: this.#keyIds[slot]!,
-      token: this.#words[slot * WORDS + 3]!,
-      isDelayed: this.#states[slot] === DELAYED,
-      timeMs: hasEnded ? this.#ends[2 * slot + 1]! : this.#times[slot]!,
-      keepMs: this.#keeps[slot]!,
-      endOffset: hasEnded ? this.#ends[2 * slot]! : -1,
-    }
+    job.offset = this.#offsets[slot]!
+    job.keyId = this.#keyIds[slot]!
+    job.token = this.#words[slot * WORDS + 3]!
+    job.isDelayed = this.#states[slot] === DELAYED
+    job.timeMs = hasEnded ? this.#ends[2 * slot + 1]! : this.#times[slot]!
+    job.keepMs = this.#keeps[slot]!
+    job.endOffset = hasEnded ? this.#ends[2 * slot]! : -1
+    return job
   }
 
   #remove(slot: number): void {
@@ -280,6 +281,10 @@ export class JobIndex {
     heap[at] = last
     return first
   }
+}
+
+function blankJob() {
+  return { offset: 0, keyId: 0, token: 0, isDelayed: false, timeMs: 0, keepMs: 0, endOffset: 0 }
 }
 
 function digestOf(id: string): number[] {
