@@ -121,6 +121,7 @@ describe('http: named users', () => {
     for (const hidden of [topic, 'tenant']) assert.ok(!JSON.stringify(shown).includes(hidden))
     await assert.rejects(eve.call('failedJobs', { topic, group }), DENIED)
     await assert.rejects(eve.call('pauseQueue', { group, isPaused: true }), DENIED)
+    await assert.rejects(eve.call('cancelJobs', { topic: 'mails', key: 'a' }), DENIED)
     await assert.rejects(eve.call('deleteQueue', { group }), DENIED)
     await allow('eve', 'read', 'topic', topic)
     await allow('eve', 'describe', 'group', `${group}.replay.mails`)

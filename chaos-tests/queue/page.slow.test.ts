@@ -4,13 +4,14 @@
 import assert from 'node:assert/strict'
 import { Reject } from '../../libraries/queue/queue.ts'
 import { startCluster } from '../../testing/cluster.ts'
-import { checkExample } from './page-example.ts'
+import { checkExample, checkOutcomesExample } from './page-example.ts'
 import { numbered, QueueFixture } from './queue-fixture.ts'
 
 describe('docs/build/queue.md', () => {
-  it('the example prints its job, and ends on Ctrl-C', async () => {
+  it('the examples run as printed', async () => {
     await using nodes = await startCluster({ nodes: 1 })
     await checkExample(nodes.bootstrap)
+    await checkOutcomesExample(nodes.bootstrap)
   })
 
   it('the commands select the jobs of one key', async () => {
@@ -31,6 +32,13 @@ describe('docs/build/queue.md', () => {
     )
     const { waiting, deadLetters } = await described('--key', 'a')
     assert.deepEqual([waiting, deadLetters], [3, 0])
+    assert.match(await q.cli('cancel', '--key', 'a', '--dry-run'), /^would cancel 3 waiting jobs/)
+    await assert.rejects(q.cli('cancel', '--key', 'a'), /add --yes to confirm/)
+    await q.jobs.add('later', { id: 'later', delay: '1h' })
+    assert.match(await q.cli('cancel', '--key', 'a', '--yes'), /^cancelled 3 waiting jobs/)
+    assert.match(await q.cli('cancel', '--id', 'later', '--yes'), /^cancelled 1 waiting job/)
+    await assert.rejects(q.cli('cancel', '--id', 'later'), /no unfinished job with ID later/)
+    assert.equal((await described()).unfinished, 0)
   })
 
   it('one slot serves three nodes, with retries and dead letters', async () => {

@@ -39,6 +39,7 @@ const MORE: Readonly<Record<string, string>> = {
   'partition move': '1',
   'partition skip-corrupt': '--offsets 1',
   produce: 'a',
+  'queue cancel': '--id a',
   'quota delete': '--user a',
   'quota set': '--user a',
   sql: 'from"a"',

@@ -1,10 +1,12 @@
 /** odradek queue: inspects and operates the job queues of odradek/queue. */
 
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { UserError } from '../../base/errors.ts'
+import { realRandom } from '../../base/real/random.ts'
 import { commandOf } from '../../base/shell-command.ts'
 import { type ConsumedLetter, DeadLetters } from '../../libraries/client/admin/dead-letters.ts'
 import { groupsOfNode, readShareGroup } from '../../libraries/client/admin/groups.ts'
+import { cancelJobs, cancelledText } from '../../libraries/client/admin/job-cancellation.ts'
 import { startOffsetsOf, untilApplied } from '../../libraries/client/admin/queue-settings.ts'
 import {
   countJobs,
@@ -27,6 +29,7 @@ import {
   withCluster,
   withSharedOptions,
 } from '../client/session.ts'
+import { ask } from '../confirm.ts'
 import { type Format, isText, printResult, printRows, printStatus } from '../output.ts'
 
 interface QueueOptions extends SharedOptions {
@@ -36,6 +39,9 @@ interface QueueOptions extends SharedOptions {
   readonly limit?: string
   readonly before?: string
   readonly allowUnverified?: boolean
+  readonly id?: string
+  readonly dryRun?: boolean
+  readonly yes?: boolean
 }
 
 const CELL_LENGTH_MAX = 60
@@ -48,7 +54,7 @@ const BEFORE = [
 export function addQueueCommands(program: Command): void {
   const queue = program
     .command('queue')
-    .description('Inspect job queues (odradek/queue) and replay their dead letters')
+    .description('Inspect job queues (odradek/queue), cancel jobs and replay dead letters')
   const forGroup = (name: string, description: string) =>
     withSharedOptions(queue.command(`${name} <queue>`).description(description)).option(
       '-g, --group <name>',
@@ -81,6 +87,14 @@ export function addQueueCommands(program: Command): void {
     .option('-n, --limit <count>', 'Discard at most this many (default: all)')
     .option(...BEFORE)
     .action(run(discard))
+  withSharedOptions(
+    queue.command('cancel <queue>').description('Cancel an unfinished job, or all those of a key'),
+  )
+    .addOption(new Option('--id <id>', 'Cancel the job with this ID').conflicts('key'))
+    .option('-k, --key <key>', 'Cancel the jobs with this key')
+    .option('--dry-run', 'Count the jobs and change nothing')
+    .option('--yes', 'Do not ask for confirmation')
+    .action(run(cancel))
   forGroup('pause', 'Stop the workers of a queue from taking jobs').action(run(pause(true)))
   forGroup('resume', 'Let the workers of a paused queue take jobs again').action(run(pause(false)))
 }
@@ -285,6 +299,31 @@ async function discard(cluster: Cluster, queue: string, options: QueueOptions): 
   const letters = await requireDeadLetters(cluster, queue, options)
   const count = await letters.discard(limit)
   printStatus(`discarded ${count} dead letter${count === 1 ? '' : 's'} of ${queue}`)
+}
+
+async function cancel(
+  cluster: Cluster,
+  queue: string,
+  { id, key, dryRun, yes }: QueueOptions,
+  format: Format,
+): Promise<void> {
+  if (id === undefined && key === undefined)
+    throw new UserError('specify --id or --key', EXIT.usage)
+  const selection = id === undefined ? { key: key! } : { id }
+  await requireQueue(cluster, queue)
+  const requests = remoteRequests(cluster)
+  let found = await cancelJobs(requests, queue, selection, { isPreview: true })
+  if (!dryRun && found.removed + found.aborted > 0) {
+    await ask(`cancel ${cancelledText(queue, selection, found)}?`, yes === true)
+    const { before } = found
+    found = await cancelJobs(requests, queue, selection, { random: realRandom, before })
+  }
+  const { removed, aborted } = found
+  if (id !== undefined && removed + aborted === 0) {
+    throw new UserError(`queue ${queue} has no unfinished job with ID ${id}`, EXIT.notFound)
+  }
+  const text = `${dryRun ? 'would cancel' : 'cancelled'} ${cancelledText(queue, selection, found)}`
+  printResult({ queue, ...selection, removed, aborted }, format, text)
 }
 
 function pause(isPaused: boolean) {

@@ -155,6 +155,7 @@ const TOPIC_PLAN = planned(object({ topicId: text() }))
 const PRODUCE_PLAN = planned(object({ partition: partitionIndex }))
 const QUEUE_PLAN = planned(list(text(), 'The IDs of the topics.', 10_000))
 const PAUSE_PLAN = planned(list(topicName, 'The queues.', 10_000))
+const CANCEL_PLAN = planned(list(int64(), 'For a key, the end of each partition.', 100_000))
 
 const SESSION_ROUTES = {
   session: {
@@ -618,6 +619,25 @@ const GROUP_ROUTES = {
     needs: ['changes'],
     request: object({ group: groupId, isPaused: bool(), ...PAUSE_PLAN, dryRun }),
     response: object({ ...CHANGE, ...PAUSE_PLAN }),
+  },
+  cancelJobs: {
+    method: 'POST',
+    path: 'cluster/topics/{topic}/cancel-jobs',
+    summary: 'Cancel the unfinished job of a queue that has an ID, or all that have a key',
+    needs: ['changes'],
+    request: object({
+      topic: topicName,
+      id: optional(text('Selects the job with this ID.', 250)),
+      key: jobKey,
+      ...CANCEL_PLAN,
+      dryRun,
+    }),
+    response: object({
+      ...CHANGE,
+      removed: int('The jobs that were delayed, waiting or between two attempts.'),
+      aborted: int('The jobs that were running.'),
+      ...CANCEL_PLAN,
+    }),
   },
   discardJobs: {
     method: 'POST',

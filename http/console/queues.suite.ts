@@ -66,6 +66,34 @@ describe('console: queues', () => {
     assert.equal((await api.call('queueJobs', { group: 'mails' })).failed, 0)
   })
 
+  test('cancels the backlog of a key, and a job by its ID', async () => {
+    await work('hooks', [null])
+    await runWithQueue(
+      broker,
+      'hooks',
+      `for (const key of ['acme', 'acme', 'acme']) await jobs.add({}, { key })
+      await jobs.add({}, { id: 'report' })`,
+    )
+    await tab.visit('groups/hooks')
+    await tab.press('Cancel jobs')
+    await tab.fill('Key', 'acme')
+    await tab.sees('Cancel 3 waiting jobs and 0 running jobs with key acme of queue hooks.')
+    await tab.assertAccessible()
+    await tab.choose('What to cancel', 'id')
+    await tab.fill('ID', 'report')
+    await tab.sees('Cancel 1 waiting job and 0 running jobs with ID report')
+    await tab.press('Cancel these jobs')
+    await tab.visit('groups/hooks/keys')
+    await tab.sees('acme')
+    await tab.assertAccessible()
+    await tab.page.getByRole('table').getByRole('button', { name: 'Cancel jobs' }).click()
+    await tab.sees('Cancel 3 waiting jobs')
+    await tab.press('Cancel these jobs')
+    await tab.sees('No keys to show')
+    assert.equal((await api.call('queueJobs', { group: 'hooks' })).waiting, 0)
+    await api.call('deleteQueue', { group: 'hooks' })
+  })
+
   it('keeps a queue that another group reads, and prints commands that delete it', async () => {
     const group = 'invoices'
     await work(group, [null, 'acme'])

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { ID_HEADER } from '../../base/wire/messages/1000-queue-jobs.ts'
+import { alterConfigs } from '../../libraries/client/admin/configs.ts'
 import { DeadLetters } from '../../libraries/client/admin/dead-letters.ts'
 import { pauseQueue } from '../../libraries/client/admin/queues.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
@@ -41,6 +42,21 @@ describe('http/records/queue-jobs', () => {
     await expectFailed(3)
     await api.call('discardJobs', { group })
     await expectFailed(0)
+  })
+
+  it('cancels only the jobs of a key that its preview has shown', async () => {
+    const { api } = cluster.nodes[0]!
+    const [group, topic] = ['cancellers', 'm']
+    const queues = await startQueues(cluster, group, [topic])
+    await alterConfigs(remoteRequests(cluster.client()), { topic }, { 'queue.enable': 'true' })
+    for (const key of 'abaa') await queues.fail(topic, [group], key)
+    const { plan, summary } = await api.call('cancelJobs', { topic, key: 'a', dryRun: true })
+    assert.equal(summary, 'Cancel 3 waiting jobs and 0 running jobs with key a of queue m.')
+    await queues.fail(topic, [group], 'a')
+    assert.equal((await api.call('cancelJobs', { topic, key: 'a', plan })).removed, 3)
+    assert.equal((await api.call('queueJobs', { group })).waiting, 2)
+    assert.equal((await api.call('cancelJobs', { topic, id: 'none' })).isApplied, false)
+    await assert.rejects(api.call('cancelJobs', { topic }), { status: 400 })
   })
 
   it('keeps and reports a dead letter whose ID is in use', async () => {

@@ -1,12 +1,13 @@
-/** Counts the jobs of a share group's queues, pauses them, and discards their failed jobs. */
+/** Counts the jobs of a share group's queues, pauses them, and cancels or discards their jobs. */
 
+import { cancelJobs, cancelledText } from '../../libraries/client/admin/job-cancellation.ts'
 import { countJobs, longestBacklogs, pauseQueue } from '../../libraries/client/admin/queues.ts'
 import { keyAndValueOf } from '../../libraries/client/record-json.ts'
 import type { LetterRange } from '../api/groups.ts'
 import { adminRequests } from '../cluster/admin-requests.ts'
 import { pauseOf } from '../cluster/group-queries.ts'
 import { findGroup } from '../cluster/groups.ts'
-import { invalidRequest, planOutdated } from '../server/errors.ts'
+import { asConflict, invalidRequest, planOutdated } from '../server/errors.ts'
 import type { Handlers } from '../server/handlers.ts'
 import {
   lettersCommand,
@@ -70,6 +71,26 @@ export const queueJobHandlers = (reader: RecordReader): Handlers => ({
         .join('\n')
         .trim(),
       plan: topics,
+    }
+  },
+
+  async cancelJobs({ topic, id, key, plan, dryRun = false }, { cluster }) {
+    if ((id === undefined) === (key === undefined)) throw invalidRequest('Give `id` or `key`')
+    cluster.topic(topic, 'write')
+    const selection = id === undefined ? { key: key! } : { id }
+    const options = { isPreview: dryRun, before: plan?.map(Number) }
+    const found = await cancelJobs(adminRequests(cluster), topic, selection, options).catch(
+      asConflict('CANNOT_CANCEL'),
+    )
+    const { removed, aborted, before } = found
+    const flag = id === undefined ? `--key=${key}` : `--id=${id}`
+    return {
+      isApplied: !dryRun && removed + aborted > 0,
+      summary: `Cancel ${cancelledText(topic, selection, found)}.`,
+      command: cluster.command('queue cancel', [topic], [flag]),
+      removed,
+      aborted,
+      plan: before.map(String),
     }
   },
 

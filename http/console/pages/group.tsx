@@ -18,7 +18,7 @@ import { Freshness, Loaded, sentence } from '../ui/resource.tsx'
 import { type Column, currentOrder, PagedTable } from '../ui/table.tsx'
 import { Ago, NodeLink, Text, Time, type Tone, TopicLink } from '../ui/text.tsx'
 import { FailedJobsTab } from './failed-jobs.tsx'
-import { KeysTab, PauseButtons, QueueTotals } from './queue-jobs.tsx'
+import { CancelButton, KeysTab, PauseButtons, QueueTotals } from './queue-jobs.tsx'
 import { ResetOffsets } from './reset-offsets.tsx'
 
 const TREND_POLL_MS = 5000
@@ -50,6 +50,7 @@ export function GroupPage({ name }: { name: string }) {
     <>
       <Freshness of={resource} />
       {isQueue && <PauseButtons group={data} />}
+      {isQueue && data.topics.length > 0 && <CancelButton queues={data.topics} />}
       <ChangeButton
         label="Delete"
         isAllowed={data.allowed.delete}

@@ -1,10 +1,12 @@
-/** The job counts and keys of a queue, and the dialog that pauses it. */
+/** The job counts and keys of a queue, and the dialogs that pause it and cancel its jobs. */
+import { useSignal } from '@preact/signals'
 import type { GroupDetail } from '../../api/groups.ts'
 import type { ResponseOf } from '../../api/routes.ts'
 import { useResource } from '../api/hooks.ts'
 import { count, lagTime } from '../format.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
 import { pausedText } from '../ui/cluster.tsx'
+import { Choice, Field } from '../ui/form.tsx'
 import { Card, Empty, Stat, Stats } from '../ui/layout.tsx'
 import { Loaded } from '../ui/resource.tsx'
 import { type Column, PagedTable } from '../ui/table.tsx'
@@ -56,6 +58,11 @@ const KEY_COLUMNS: readonly Column<ResponseOf<'queueKeys'>['items'][number]>[] =
   { label: 'Waiting', class: 'number', cell: ({ waiting }) => count(waiting) },
   { label: 'Retrying', class: 'number', cell: ({ retrying }) => count(retrying) },
   { label: 'Running', class: 'number', cell: ({ running }) => count(running) },
+  {
+    label: 'Actions',
+    cell: ({ queue, key, keyEncoding }) =>
+      key !== null && !keyEncoding && <CancelButton queues={[queue]} jobKey={key} />,
+  },
 ]
 
 export function KeysTab({ group }: { group: GroupDetail }) {
@@ -86,6 +93,41 @@ export function KeysTab({ group }: { group: GroupDetail }) {
         </Card>
       )}
     </Loaded>
+  )
+}
+
+interface CancelProps {
+  readonly queues: readonly string[]
+  readonly jobKey?: string
+}
+
+export function CancelButton(props: CancelProps) {
+  return <ChangeButton label="Cancel jobs" dialog={<CancelJobs {...props} />} />
+}
+
+const SELECTIONS = [
+  ['key', 'All unfinished jobs with a key'],
+  ['id', 'The job with an ID'],
+] as const
+
+function CancelJobs({ queues, jobKey }: CancelProps) {
+  const topic = useSignal(queues[0]!)
+  const by = useSignal<'key' | 'id'>('key')
+  const text = useSignal(jobKey ?? '')
+  const isComplete = text.value !== '' || (by.value === 'key' && jobKey === '')
+  return (
+    <ChangeDialog
+      title="Cancel jobs"
+      verb="Cancel these jobs"
+      route="cancelJobs"
+      request={isComplete ? { topic: topic.value, [by.value]: text.value } : undefined}
+      isDestructive
+    >
+      {queues.length > 1 && <Choice label="Queue" value={topic} options={queues} />}
+      <Choice label="What to cancel" value={by} options={SELECTIONS} />
+      <Field label={by.value === 'key' ? 'Key' : 'ID'} value={text} isRequired={!isComplete} />
+      <p>A waiting job never starts, and a running one is aborted. No replay brings them back.</p>
+    </ChangeDialog>
   )
 }
 

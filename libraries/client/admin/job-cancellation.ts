@@ -17,7 +17,8 @@ import type { AdminRequests } from './requests.ts'
 export type JobSelection = { readonly id: string } | { readonly key: string }
 
 export interface CancelOptions {
-  readonly random: Random
+  /** Without it, a request that is repeated reports that it has found no job with the ID. */
+  readonly random?: Random
   /** Only counts the jobs. */
   readonly isPreview?: boolean
   /** The `before` of a preview, so that the jobs of the key that were added since then stay. */
@@ -34,8 +35,8 @@ export interface Cancelled {
 }
 
 /** The token lets a leader recognize a retry, and give it the first result. */
-export function cancellationOf(id: string, random: Random): JobOperation {
-  return { ...BLANK, kind: CANCEL_JOB, id, token: random.uint32() | 0 || 1 }
+export function cancellationOf(id: string, random: Random | undefined): JobOperation {
+  return { ...BLANK, kind: CANCEL_JOB, id, token: random ? random.uint32() | 0 || 1 : 0 }
 }
 
 export async function cancelJobs(

@@ -231,7 +231,7 @@ export const isNotFinalized = (error: unknown): boolean =>
 export function notFinalized(what: string, cause?: unknown): UserError {
   const text =
     `${what} needs an Odradek cluster at level ${OUTCOMES_LEVEL} of odradek.version; ` +
-    'upgrade all nodes, then run: npx odradek cluster finalize'
+    'if yours is older, upgrade all nodes and run: npx odradek cluster finalize'
   return new UserError(text, 1, { code: 'unsupported', cause })
 }
 
