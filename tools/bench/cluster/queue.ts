@@ -2,6 +2,7 @@
  * Measures a job queue with one partition on three nodes: its throughput for several distributions
  * of keys, and the wait of a small tenant behind the backlog of a large one.
  */
+import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { realClock } from '../../../base/real/clock.ts'
@@ -188,6 +189,51 @@ async function distinctKeys({ target, isShort, seconds }: BenchmarkContext): Pro
   return { ...waiting, 'extra MB under a rate limit': extraMb() }
 }
 
+/** Cancels the backlog of a large tenant, while a small one adds a job at a time. */
+async function cancellation({ target, isShort }: BenchmarkContext): Promise<Results> {
+  const count = isShort ? 2000 : 1_000_000
+  const group = await ServerGroup.start({ ...target.options, count: 3 })
+  await using _group = { [Symbol.asyncDispose]: () => group.remove() }
+  await using jobs = open(group)
+  await fill(jobs, count, () => 'large')
+  const events = new EventEmitter()
+  let abortedMs = 0
+  await jobs.work({ concurrency: CONCURRENCY, concurrencyPerKey: 50 }, async (job, { signal }) => {
+    if (job !== JOB) return void events.emit('started')
+    await once(signal, 'abort')
+    abortedMs = performance.now()
+  })
+  const longestWaitMs = async (during: Promise<unknown>) => {
+    let [longestMs, isOver] = [0, false]
+    const stop = () => {
+      isOver = true
+    }
+    for (during.then(stop, stop); !isOver; await sleep(PROBE_MS)) {
+      const startMs = performance.now()
+      await Promise.all([once(events, 'started'), jobs.add('probe', { key: 'small' })])
+      longestMs = Math.max(longestMs, performance.now() - startMs)
+    }
+    return longestMs
+  }
+  await longestWaitMs(sleep(100))
+  const beforeMs = await longestWaitMs(sleep(2000))
+  const startMs = performance.now()
+  const cleared = jobs.cancel({ key: 'large' }).then(async ({ removed, aborted }) => {
+    const elapsedMs = performance.now() - startMs
+    assert.equal(removed + aborted, count)
+    await sleep(2000)
+    return elapsedMs
+  })
+  const duringMs = await longestWaitMs(cleared)
+  await jobs.drained()
+  return {
+    'cancel ms': await cleared,
+    'last abort ms': abortedMs - startMs,
+    'longest wait before ms': beforeMs,
+    'longest wait during ms': duringMs,
+  }
+}
+
 export const QUEUE_BENCHMARKS: readonly Benchmark[] = [
   { name: 'queue-jobs', prepare: (context) => prepareThroughput(context, 60_000) },
   {
@@ -200,5 +246,6 @@ export const QUEUE_BENCHMARKS: readonly Benchmark[] = [
     needsName: true,
     run: (context) => casesOf(BACKLOGS, (one) => fairness(context, one)),
   },
+  { name: 'queue-cancel', needsName: true, run: cancellation },
   { name: 'queue-keys', needsName: true, run: distinctKeys },
 ]

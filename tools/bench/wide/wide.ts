@@ -6,6 +6,7 @@ import { codecRows } from './codecs.ts'
 import { commandRows, consoleRows } from './commands.ts'
 import { consumerToolRows } from './consumer-tool.ts'
 import { objectStoreRows } from './object-store.ts'
+import { outcomeRows } from './outcomes.ts'
 import { queueRows } from './queue.ts'
 import { type Rows, type Timing, timeRow } from './rows.ts'
 import { streamRows } from './streams.ts'
@@ -20,6 +21,7 @@ export const GROUPS: Readonly<Record<string, Rows>> = {
   client: clientRows,
   codecs: codecRows,
   queue: queueRows,
+  outcomes: outcomeRows,
   commands: commandRows,
   console: consoleRows,
   streams: streamRows,
