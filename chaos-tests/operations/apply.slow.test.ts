@@ -76,15 +76,19 @@ describe('operations/apply', function () {
   it('lets each library work without a denied request', async () => {
     await using checkout = await connect(as('checkout'))
     await checkout.send(orders, { key: 'a', value: 'tea' })
-    await using added = queue('shop.mails', string, as('checkout'))
-    await added.add('good')
+    await using added = queue('shop.mails', string, { ...as('checkout'), result: string })
+    const { id } = await added.add('good')
     await added.add('bad')
     const done: unknown[] = []
-    await using mails = queue('shop.mails', string, as('mailer'))
+    await using mails = queue('shop.mails', string, { ...as('mailer'), result: string })
     await mails.work({ attempts: 1 }, (mail) => {
       if (mail === 'bad') throw new Error('bounced')
       done.push(mail)
+      return 'sent'
     })
+    for (const one of [added, mails]) {
+      assert.deepEqual(await one.outcome(id), { status: 'completed', result: 'sent' })
+    }
     await using billing = await connect(as('billing'))
     await billing.consume(orders, { group: 'billing' }, ({ value }) => void done.push(value))
     const sums = app('shop.sums', (t) => t.stream(orders).count('counts').updates().to(totals))
@@ -97,6 +101,7 @@ describe('operations/apply', function () {
     })
     await added.add('later', { id: 'one', delay: '1h' })
     await added.cancel('one')
+    await added.cancel({ key: 'none' })
     for await (const _ of ann.read(orders, { until: 'latest' }));
     const more = `users:
       viewer: { grants: [inspect: shop.mails] }

@@ -676,6 +676,10 @@ function missingFeatureTests(): void {
     await assert.rejects(work({ rateLimit: { max: 1, per: 1 } }), /rateLimit needs Odradek/)
     await assert.rejects(q.jobs.add('job', { delay: '1s' }), /need an Odradek cluster/)
     await assert.rejects(q.jobs.pause(), /needs Odradek/)
+    await assert.rejects(q.jobs.cancel('a'), /need an Odradek cluster/)
+    await assert.rejects(q.jobs.cancel({ key: 'a' }), /needs an Odradek cluster/)
+    await using answers = queue(q.name, string, { brokers: q.brokers, result: string })
+    await assert.rejects(answers.add('job'), /needs an Odradek cluster/)
     await assert.rejects(work({ delay: '1s' }), /delay needs Odradek/)
     const tooMany = (ofGroup: RegExp) => new RegExp(`${ofGroup.source}|${ON_KAFKA_4_2.source}`)
     for (const options of [{}, { deadLetter: q.deadLetter }]) {

@@ -101,6 +101,39 @@ describe('chaos-tests/upgrade: queues', () => {
     await until('the letter is deleted', async () => (await startOf(letters.topic)) === 1, WAIT)
   })
 
+  it('cancels only delayed jobs, and has no outcomes, until it is finalized', async function () {
+    this.timeout('10m')
+    const program = await orSkip(this, prepareRelease(PREVIOUS_RELEASE.commit))
+    const options = { peer: 'odradek', count: 1, program, properties: QUICK_SETTINGS } as const
+    const group = await ServerGroup.start(options)
+    await using _group = { [Symbol.asyncDispose]: () => group.remove() }
+    const connection = { brokers: group.bootstrap, ...quiet }
+    await using jobs = queue('hooks', string, connection)
+    await using answers = queue('answers', string, { ...connection, result: string })
+    await jobs.add('old', { id: 'old' })
+    for (const next of [undefined, program, undefined]) {
+      await group.stop()
+      group.nodes[0]!.options.program = next
+      await group.start()
+      await jobs.add('later', { id: 'later', delay: '1h' })
+      assert.deepEqual([await jobs.cancel('later'), await jobs.cancel('later')], ['removed', false])
+      const rejection = { code: 'unsupported', message: /cluster finalize/ }
+      await assert.rejects(jobs.cancel('old'), rejection)
+      await assert.rejects(jobs.cancel({ key: 'a' }), rejection)
+      await assert.rejects(answers.add('question'), rejection)
+      await assert.rejects(
+        answers.work({}, () => ''),
+        rejection,
+      )
+    }
+    const { code, output } = await runCommand(['cluster', 'finalize', '-b', group.bootstrap])
+    assert.equal(code, 0, output)
+    assert.equal(await jobs.cancel('old'), 'removed')
+    await answers.work({}, (question) => `${question}!`)
+    const outcome = await answers.outcome((await answers.add('yes')).id)
+    assert.deepEqual(outcome, { status: 'completed', result: 'yes!' })
+  })
+
   it('finalizes a cluster of the previous release, and rolls keyed jobs back', async function () {
     this.timeout('10m')
     const program = await orSkip(this, prepareRelease(RELEASE.commit))

@@ -45,7 +45,7 @@ export const PURPOSES = {
     ],
   },
   add: {
-    description: 'Add and cancel the jobs and schedules of a queue',
+    description: 'Add and cancel the jobs and schedules of a queue, and read their outcomes',
     fields: {},
     needs: [['topic', 'NAME', 'write', 'describeConfigs']],
   },
@@ -72,7 +72,7 @@ export const PURPOSES = {
     ],
   },
   operate: {
-    description: 'Inspect and pause a queue, and replay or discard its dead letters',
+    description: 'Inspect and pause a queue, cancel jobs, and replay or discard dead letters',
     fields: { group: 'same' },
     needs: [
       ['topic', 'NAME', 'read', 'write', 'describeConfigs'],

@@ -226,7 +226,8 @@ export const TOPIC_SETTINGS: readonly TopicSetting[] = [
       'Turning it off needs `queue.retention.hold.bytes=0`.',
   ),
   int('queue.max.indexed.jobs', 2_000_000, between(1, 50_000_000), { level: 0 }).is(
-    'The maximum number of unfinished jobs with a delay or an ID that one partition accepts.',
+    'The maximum number of kept outcomes and of unfinished jobs with a delay or an ID that one ' +
+      'partition accepts.',
   ),
   long('queue.retention.hold.bytes', 10_737_418_240, atLeast(0), { level: 0 }).is(
     'How many bytes of unfinished or failed jobs a partition keeps beyond the retention limits ' +
