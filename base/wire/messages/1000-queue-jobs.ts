@@ -38,16 +38,17 @@ export const REPLAY = 8
 export const CONFIRM = 9
 /** Fails unless the topic has `queue.enable=true`, or lacks a value and the client may set it. */
 export const DECLARE = 10
+// The number 11 has another meaning to older clients and nodes.
 /** Cancels the unfinished job with the ID, or counts it if `isPreview` is set. */
-export const CANCEL_JOB = 11
+export const CANCEL_JOB = 12
 /** The same for the jobs of `key` below `offset`, or below the end of the log if that is -1. */
-export const CANCEL_KEY = 12
+export const CANCEL_KEY = 13
 /** Gives the job at `offset` its outcome. The result has `existed` if it was cancelled first. */
-export const FINISH = 13
+export const FINISH = 14
 /** Asks for an outcome. If the job is unfinished, the request's `watcher` gets it from AWAIT. */
-export const OUTCOME = 14
+export const OUTCOME = 15
 /** Waits up to `delayMs` for outcomes of the `watcher`, from any partition of this node. */
-export const AWAIT = 15
+export const AWAIT = 16
 /** The level of `odradek.version` that the operations from CANCEL_JOB on need. */
 export const OUTCOMES_LEVEL = 7
 
