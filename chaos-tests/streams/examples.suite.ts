@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import { Producer } from '../../libraries/client/producer.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { Client, type Pair } from './client.ts'
@@ -30,7 +29,7 @@ describe('docs/examples/streams', () => {
   ): Promise<void> {
     await using nodes = await startCluster({ nodes: 1, settings: { 'num.partitions': 3 } })
     const client = new Client(nodes.brokers)
-    const program = pathToFileURL(join(folder, `${name}.mjs`)).href
+    const program = join(folder, `${name}.mjs`)
     const programs = new Programs(program, nodes.bootstrap)
     try {
       for (const [topic, given] of Object.entries(inputs)) {

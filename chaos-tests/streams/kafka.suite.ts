@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import { PROGRAM } from '../../base/testing/program.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
@@ -57,7 +56,7 @@ describe('stream applications on Apache Kafka', function () {
 
   /** Starts two processes, waits until each has half of the partitions, and returns the first. */
   async function startTwice(name: string): Promise<ChildProcess> {
-    programs = new Programs(pathToFileURL(join(folder!, `${name}.mjs`)).href, server.bootstrap)
+    programs = new Programs(join(folder!, `${name}.mjs`), server.bootstrap)
     const first = programs.start()
     programs.start()
     const isHalf = (line: string) => line.match(/ orders-\d/g)?.length === 3

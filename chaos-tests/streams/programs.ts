@@ -1,7 +1,7 @@
 /** Starts, stops and kills the processes of a test application. */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { join } from 'node:path'
+import { resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 
 export class Programs {
@@ -14,7 +14,7 @@ export class Programs {
 
   /** `program` is resolved relative to this file. */
   constructor(program: string, ...args: string[]) {
-    this.#program = join(import.meta.dirname, program)
+    this.#program = resolve(import.meta.dirname, program)
     this.#args = args
   }
 
