@@ -108,8 +108,18 @@ export interface ThreadLoad {
   readonly idleMs: number
 }
 
+/** Memory that the network threads can verify and send without a copy. There is only a little. */
+export interface SharedBlocks {
+  /** The size of the block that `lend` would return, or 0 if it must not be called now. */
+  readonly lendableBytes: number
+  lend(): Buffer
+  giveBack(block: Buffer): void
+  /** Checks the CRCs of the batches in a part of a block, which nobody may use meanwhile. */
+  verify(bytes: Buffer): Promise<boolean>
+}
+
 /** The threads that own the sockets of clients and of replication, behind `Network` and `Rpc`. */
-export interface NetworkThreadsPort {
+export interface NetworkThreadsPort extends SharedBlocks {
   /** Sets how many threads take new connections. With undefined, the machine decides. */
   limit(wanted: () => number | undefined): void
   loads(): readonly ThreadLoad[]

@@ -133,6 +133,7 @@ export interface PartitionReads {
     target: Buffer,
     at: number,
     limitBytes: number,
+    verify?: (bytes: Buffer) => Promise<boolean>,
   ): Promise<number>
   /** The search may stop once it has found `countMax` transactions. */
   abortedTransactions(

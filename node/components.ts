@@ -331,7 +331,16 @@ function serverOf(common: Common, broker: Broker, relay: Relay): KafkaServer {
     const count = current().optionalText('num.network.threads')
     return count === null ? undefined : Number(count)
   })
-  const deps = { network, workers, heapBytes, clock, turn, logger, random }
+  const deps = {
+    network,
+    workers,
+    blocks: world.networkThreads,
+    heapBytes,
+    clock,
+    turn,
+    logger,
+    random,
+  }
   const server = new KafkaServer(deps, broker, serverOptions(settings))
   server.limitConnections(common.descriptors.clientConnections)
   relay.serve(KAFKA_SERVICE, (user, frame) => exchange({ clock: world.clock, server }, user, frame))

@@ -10,6 +10,7 @@ import {
   UNKNOWN_LEADER_EPOCH,
 } from '../base/wire/errors.ts'
 import type { ReadPlan } from '../storage/log/partition-log.ts'
+import type { VerifyCrcs } from '../storage/log/read/reader.ts'
 import type { Aborted } from '../storage/tier/format.ts'
 import type { FollowerRole } from './follower/follower-role.ts'
 import { endOfEpoch } from './leader/admission.ts'
@@ -159,8 +160,9 @@ export class ReplicaReads {
     target: Buffer,
     at: number,
     limitBytes: number,
+    verify?: VerifyCrcs,
   ): Promise<number> {
-    return this.#replica.log.reader.copyAsync(plan, upTo, target, at, limitBytes)
+    return this.#replica.log.reader.copyAsync(plan, upTo, target, at, limitBytes, verify)
   }
 
   abortedTransactions(fromOffset: number, toOffset: number, countMax?: number): readonly Aborted[] {

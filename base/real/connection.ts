@@ -38,6 +38,7 @@ class RealConnection implements Connection {
   #heldBytes = 0
   #isEnding = false
   #isPaused = false
+  #isClosed = false
 
   constructor(...[open, remote, accept]: Parameters<typeof connectionOf>) {
     const { socket, peer } = open
@@ -58,7 +59,10 @@ class RealConnection implements Connection {
     })
     // The socket ends after its peer has, and sends only what it was given by then.
     socket.on('end', () => this.#passOn(Number.POSITIVE_INFINITY))
-    socket.on('close', () => handler.onClose(this.#error))
+    socket.on('close', () => {
+      this.#isClosed = true
+      handler.onClose(this.#error)
+    })
     if (socket.destroyed) return
     open.receive(handler)
     if (this.#isPaused) socket.pause()
@@ -103,7 +107,9 @@ class RealConnection implements Connection {
   }
 
   queuedBytes(): number {
-    return this.#socket.destroyed ? 0 : this.#socket.writableLength + this.#heldBytes
+    // A thread may still be sending from the caller's memory until it has closed the socket.
+    const isOver = this.thread === undefined ? this.#socket.destroyed : this.#isClosed
+    return isOver ? 0 : this.#socket.writableLength + this.#heldBytes
   }
 
   pause(): void {

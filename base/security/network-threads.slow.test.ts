@@ -10,10 +10,12 @@ import { RealNetwork } from '../real/network.ts'
 import { tlsSide } from '../real/sockets.ts'
 import { type NetworkThreads, threadCountOf } from '../real/threads/network-threads.ts'
 import { TlsListeners } from '../real/tls.ts'
+import { SimRandom } from '../sim/random.ts'
 import { realDriver } from '../testing/driver.ts'
 import { networkSuite } from '../testing/network-suite.ts'
 import { startThreads } from '../testing/network-threads.ts'
 import { skip } from '../testing/skip.ts'
+import { SEED } from '../testing/test-run.ts'
 import { until } from '../testing/until.ts'
 import { makeAuthority, makeCertificate } from './certificate-maker.ts'
 
@@ -68,6 +70,41 @@ for (const [name, isEncrypted, ringBytes] of [
       ...realDriver,
     }))
 
+    it('sends shared blocks among other bytes, and counts them until it closes', async () => {
+      const network = networkOn(threads, isEncrypted)
+      const received: Buffer[] = []
+      const onBytes = (slab: Buffer, start: number, end: number): void =>
+        void received.push(Buffer.from(slab.subarray(start, end)))
+      let accepted: Connection | undefined
+      const listener = await network.listen({ host, port: 0 }, (connection) => {
+        accepted = connection
+        return { ...DEAF, onBytes }
+      })
+      const closed = Promise.withResolvers<unknown>()
+      const target = { host, port: listener.port, timeoutMs: 1 }
+      const sender = await network.connect(target, () => ({ ...DEAF, onClose: closed.resolve }))
+      const random = new SimRandom(`blocks ${SEED}`)
+      const blocks = [threads.lend(), threads.lend()]
+      for (const block of blocks) random.bytes(block.length).copy(block)
+      const sent = Array.from({ length: 12 }, () => {
+        const block = random.pick([...blocks, random.bytes(3000)])
+        return block.subarray(random.below(1000), 1000 + random.below(block.length))
+      })
+      sender.write(sent)
+      const expected = Buffer.concat(sent)
+      await until('all arrives', () => Buffer.concat(received).length >= expected.length)
+      assert.ok(Buffer.concat(received).equals(expected))
+      accepted!.pause()
+      sender.write(Array(30).fill(blocks[0]))
+      sender.destroy()
+      assert.ok(sender.queuedBytes() > 0, 'the thread may still read the block')
+      await closed.promise
+      assert.equal(sender.queuedBytes(), 0)
+      for (const block of blocks) threads.giveBack(block)
+      accepted!.destroy()
+      await listener.close()
+    })
+
     it('reads no further ahead of a busy event loop than the receiver allows', async () => {
       const network = networkOn(threads, isEncrypted)
       let receivedBytes = 0
@@ -110,6 +147,21 @@ describe('base/real/threads/network-threads', () => {
       [0, 1, 8, 8],
     )
     assert.equal(threadCountOf(3, { ...machine, cores: 2 }), 2)
+  })
+
+  it('lends separate blocks until none is left, and verifies exactly the given range', async () => {
+    const threads = startThreads()
+    const blocks: Buffer[] = []
+    while (threads.lendableBytes > 0) blocks.push(threads.lend().fill(1))
+    for (const [at, block] of blocks.entries()) block[at] = 0
+    const verdicts = blocks.map((block) => threads.verify(block.subarray(10, 20)))
+    // A socket keeps the process alive in a node.
+    using _timer = setInterval(() => {}, 1000)
+    const expected = blocks.map((_, at) => at < 10 || at >= 20)
+    assert.deepEqual(await Promise.all(verdicts), expected)
+    threads.giveBack(blocks[3]!)
+    assert.equal(threads.lend().byteOffset, blocks[3]!.byteOffset)
+    await threads.close()
   })
 
   it('spreads new connections over as many threads as are wanted now', async () => {

@@ -5,6 +5,7 @@ import { NetworkThreads, type NetworkThreadsOptions } from '../real/threads/netw
 /** Starts two threads on any machine. A thread that fails ends the test. */
 export function startThreads(options: Partial<NetworkThreadsOptions> = {}): NetworkThreads {
   const threads = new NetworkThreads({
+    script: new URL('network-thread.ts', import.meta.url),
     machine: { cores: 2, affordable: 2, platform: 'linux' },
     onFailure(error) {
       throw error

@@ -40,8 +40,9 @@ import { withStorageHint } from './storage-errors.ts'
 import { SystemdNotice } from './systemd.ts'
 import { transportsOf } from './transports.ts'
 
-/** Next to the bundled program is a bundled thread; see `tools/release/program.ts`. */
-const WORKER_SCRIPT = import.meta.url.endsWith('.cjs') ? 'worker-thread.cjs' : 'worker-thread.ts'
+/** Next to the bundled program are bundled threads; see `tools/release/program.ts`. */
+const scriptOf = (name: string): URL =>
+  new URL(`${name}.${import.meta.url.endsWith('.cjs') ? 'cjs' : 'ts'}`, import.meta.url)
 
 export interface NodeProcessOptions extends Launch {
   readonly level: LogLevel
@@ -83,7 +84,10 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
     printStatus(`odradek: fatal error: ${messageOf(error)}`)
     process.exit(error instanceof UserError ? error.exitCode : 1)
   }
-  const networkThreads = new NetworkThreads({ onFailure: onFatal })
+  const networkThreads = new NetworkThreads({
+    script: scriptOf('network-thread'),
+    onFailure: onFatal,
+  })
   const { rpc, network, httpTls, certificateEndsMs, tlsFailures } = transportsOf(
     settings,
     logger,
@@ -95,7 +99,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   const world = {
     ...realWorld({ logger, rpc: links, network }),
     networkThreads,
-    workers: new ThreadPool(logger, new URL(WORKER_SCRIPT, import.meta.url)),
+    workers: new ThreadPool(logger, scriptOf('worker-thread')),
     isHeapFull: watchHeap(heapLimitBytes()),
     certificateEndsMs,
     tlsFailures,

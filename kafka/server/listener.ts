@@ -16,6 +16,7 @@ import type {
   Listener,
   Network,
   PendingConnection,
+  SharedBlocks,
 } from '../../base/network.ts'
 import type { Random } from '../../base/random.ts'
 import { RepeatedLine } from '../../base/repeated-line.ts'
@@ -73,6 +74,7 @@ export interface KafkaServerDeps {
   readonly logger: Logger
   readonly random: Random
   readonly workers?: Workers | undefined
+  readonly blocks?: SharedBlocks | undefined
   /** See `World.heapBytes`. */
   readonly heapBytes?: number | undefined
   /** Verifies OAUTHBEARER tokens, if that mechanism is enabled. */
@@ -176,7 +178,7 @@ export class KafkaServer {
     this.quotas = new ClientQuotas(clock, this.options.quotas)
     this.counts = new ConnectionCounts(clock, this.quotas, this.options)
     this.#wheel = new DeadlineWheel(clock)
-    this.#coldReads = new ColdReads(clock, this.pool)
+    this.#coldReads = new ColdReads(clock, this.pool, deps.blocks)
     this.#sharedReads = new SharedReads(clock, this.options.memoryBytes)
     this.#writer = new ResponseWriter(this.pool, this.#responseBytesMax)
     const { data, transactions, authorizer } = broker

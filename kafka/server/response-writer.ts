@@ -27,9 +27,9 @@ export class Chunk {
   readonly buffer: Buffer
   uses = 1
   /** Undefined if the buffer is not pooled. */
-  readonly #pool: ConnectionBufferPool | undefined
+  readonly #pool: Pick<ConnectionBufferPool, 'giveBack'> | undefined
 
-  constructor(buffer: Buffer, pool: ConnectionBufferPool | undefined) {
+  constructor(buffer: Buffer, pool: Pick<ConnectionBufferPool, 'giveBack'> | undefined) {
     this.buffer = buffer
     this.#pool = pool
   }

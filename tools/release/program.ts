@@ -24,7 +24,7 @@ const RULE = `\n${'-'.repeat(80)}\n\n`
  */
 const CHUNKS = {
   'worker-thread': 'cli/server/worker-thread.ts',
-  'network-thread': 'base/real/threads/network-thread.ts',
+  'network-thread': 'cli/server/network-thread.ts',
   decoder: 'http/decoder/main.ts',
   aws: 'base/real/aws-providers.ts',
 }

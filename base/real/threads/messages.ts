@@ -22,15 +22,32 @@ export const READ_ON = 4
 /** Asks for `CAUGHT_UP` once the socket has nothing more to read. */
 export const CATCH_UP = 5
 export const DESTROY = 6
+/** Like `BYTES`, for a range of the shared blocks, which is sent without a copy. */
+export const SHARED_BYTES = 7
+/** Asks for `VALID` or `INVALID` about a range of the shared blocks. It concerns no socket. */
+export const VERIFY = 8
 
 // From the thread
 
 /** The TLS handshake is complete: `TlsPeer | undefined`. */
-export const SECURED = 7
-export const DRAINED = 8
-export const CAUGHT_UP = 9
+export const SECURED = 9
+export const DRAINED = 10
+export const CAUGHT_UP = 11
+export const VALID = 12
+export const INVALID = 13
 /** The last message: `Failure | undefined`. */
-export const CLOSED = 10
+export const CLOSED = 14
+
+/** Returns the payload that stands for a range of the shared blocks. */
+export function placeOf({ byteOffset, length }: Uint8Array): Buffer {
+  const payload = Buffer.allocUnsafe(8)
+  payload.writeUInt32LE(byteOffset, 0)
+  payload.writeUInt32LE(byteOffset + length, 4)
+  return payload
+}
+
+export const rangeIn = (shared: Buffer, payload: Buffer, at: number): Buffer =>
+  shared.subarray(payload.readUInt32LE(at), payload.readUInt32LE(at + 4))
 
 // Each socket has three words of shared memory, which change without a message. The counts are
 // modulo 2^32.
@@ -61,4 +78,6 @@ export interface ThreadData {
   readonly toThread: SharedArrayBuffer
   readonly toLoop: SharedArrayBuffer
   readonly port: MessagePort
+  /** The memory of `SharedBlocks`, which is the same for all threads. */
+  readonly blocks: SharedArrayBuffer
 }

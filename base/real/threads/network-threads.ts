@@ -5,6 +5,7 @@
 import type net from 'node:net'
 import { availableParallelism } from 'node:os'
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from 'node:worker_threads'
+import { assert } from '../../assert.ts'
 import { messageOf } from '../../errors.ts'
 import type { NetworkThreadsPort, ThreadLoad } from '../../network.ts'
 import {
@@ -23,15 +24,21 @@ import {
   CLOSED,
   DRAINED,
   END,
+  INVALID,
+  placeOf,
   SECURED,
   type ThreadData,
+  VALID,
+  VERIFY,
 } from './messages.ts'
 import { newRing, RingReader, RingWriter } from './ring.ts'
 import { ThreadSocket } from './thread-socket.ts'
 
-/** Next to the bundled program is a bundled thread; see `tools/release/program.ts`. */
-const SCRIPT = import.meta.url.endsWith('.cjs') ? 'network-thread.cjs' : 'network-thread.ts'
 const RING_BYTES = 2 * 1024 * 1024
+/** Clients fetch up to this much of a partition by default. */
+const BLOCK_BYTES = 1024 * 1024
+/** A block takes memory only once it has been used, and the same few are used again. */
+const BLOCK_COUNT = 32
 /** A thread keeps few objects, so a small young generation saves memory and costs little. */
 const YOUNG_MEGABYTES = 4
 /** With fewer cores, threads take more from the event loop than they save it. */
@@ -57,6 +64,8 @@ export function threadCountOf(wanted: number | undefined, machine: Machine): num
 }
 
 export interface NetworkThreadsOptions {
+  /** Calls `runNetworkThread`. */
+  readonly script: URL
   /** Called if a thread has ended. Its connections are lost without notice, so stop the process. */
   onFailure(error: Error): void
   readonly machine?: Machine
@@ -68,7 +77,13 @@ export class NetworkThreads implements Sockets, NetworkThreadsPort {
   readonly #machine: Machine
   readonly #threads: NetworkThread[] = []
   #wanted: () => number | undefined = () => 0
+  /** The number of threads that took new sockets when that was last asked. */
+  #count = 0
   #next = 0
+  #nextVerifier = 0
+  #blocks: SharedArrayBuffer | undefined
+  /** The positions of the blocks that are not lent. */
+  readonly #freeBlocks = Array.from({ length: BLOCK_COUNT }, (_, at) => at * BLOCK_BYTES)
 
   constructor(options: NetworkThreadsOptions) {
     this.#options = options
@@ -89,7 +104,11 @@ export class NetworkThreads implements Sockets, NetworkThreadsPort {
   #start(): number {
     const count = threadCountOf(this.#wanted(), this.#machine)
     const threads = this.#threads
-    while (threads.length < count) threads.push(new NetworkThread(threads.length, this.#options))
+    while (threads.length < count) {
+      this.#blocks ??= new SharedArrayBuffer(BLOCK_COUNT * BLOCK_BYTES)
+      threads.push(new NetworkThread(threads.length, this.#blocks, this.#options))
+    }
+    this.#count = count
     return count
   }
 
@@ -97,6 +116,22 @@ export class NetworkThreads implements Sockets, NetworkThreadsPort {
     const count = this.#start()
     const thread = count === 0 ? undefined : this.#threads[this.#next++ % count]
     return thread?.adopt(socket, opening, onOpen) ?? localSockets.open(socket, opening, onOpen)
+  }
+
+  get lendableBytes(): number {
+    return this.#count > 0 && this.#freeBlocks.length > 0 ? BLOCK_BYTES : 0
+  }
+
+  lend(): Buffer {
+    return Buffer.from(this.#blocks!, this.#freeBlocks.pop()!, BLOCK_BYTES)
+  }
+
+  giveBack(block: Buffer): void {
+    this.#freeBlocks.push(block.byteOffset)
+  }
+
+  verify(bytes: Buffer): Promise<boolean> {
+    return this.#threads[this.#nextVerifier++ % (this.#count || 1)]!.verify(bytes)
   }
 
   loads(): ThreadLoad[] {
@@ -122,16 +157,26 @@ class NetworkThread {
   readonly sockets = new Map<number, ThreadSocket>()
   readonly #ring: RingWriter
   readonly #port: MessagePort
+  readonly #blocks: SharedArrayBuffer
+  /** The thread responds in order. */
+  readonly #verdicts: ((isValid: boolean) => void)[] = []
   #lastId = 0
 
-  constructor(index: number, { onFailure, ringBytes = RING_BYTES }: NetworkThreadsOptions) {
+  constructor(index: number, blocks: SharedArrayBuffer, options: NetworkThreadsOptions) {
+    const { script, onFailure, ringBytes = RING_BYTES } = options
     const { port1, port2: port } = new MessageChannel()
-    const data: ThreadData = { toThread: newRing(ringBytes), toLoop: newRing(ringBytes), port }
+    const data: ThreadData = {
+      toThread: newRing(ringBytes),
+      toLoop: newRing(ringBytes),
+      port,
+      blocks,
+    }
     this.#port = port1
+    this.#blocks = blocks
     // All responses of a turn are written in one callback, and leave as soon as that returns.
     this.#ring = new RingWriter(data.toThread, process.nextTick)
     new RingReader(data.toLoop, this.#onMessage)
-    this.worker = new Worker(new URL(SCRIPT, import.meta.url), {
+    this.worker = new Worker(script, {
       name: `network-${index}`,
       execArgv: [],
       workerData: data,
@@ -159,7 +204,7 @@ class NetworkThread {
     do this.#lastId = (this.#lastId % ID_MAX) + 1
     while (this.sockets.has(this.#lastId))
     const id = this.#lastId
-    const moved = new ThreadSocket(this.#ring, id, onOpen)
+    const moved = new ThreadSocket(this.#ring, this.#blocks, id, onOpen)
     const buffered = takeBuffered(socket)
     const adoption: Adoption = { socket, buffered, opening, counters: moved.counters }
     const { _handle: handle } = socket as WithHandle
@@ -181,9 +226,16 @@ class NetworkThread {
     return moved
   }
 
+  verify(bytes: Buffer): Promise<boolean> {
+    assert(bytes.buffer === this.#blocks, 'the bytes are in a shared block')
+    this.#ring.put(VERIFY, 0, placeOf(bytes))
+    return new Promise((resolve) => this.#verdicts.push(resolve))
+  }
+
   readonly #onMessage = (kind: number, id: number, bytes: Buffer, start: number, end: number) => {
     const socket = this.sockets.get(id)!
     if (kind === BYTES) socket.onBytes(bytes, start, end)
+    else if (kind === VALID || kind === INVALID) this.#verdicts.shift()!(kind === VALID)
     else if (kind === DRAINED) socket.onDrained()
     else if (kind === CAUGHT_UP) socket.onCaughtUp()
     else if (kind === END) socket.onEnd()

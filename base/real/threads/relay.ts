@@ -10,7 +10,7 @@ import type { MessagePort } from 'node:worker_threads'
 import { asBuffer } from '../../bytes.ts'
 import type { Receiver } from '../receive.ts'
 import { localSockets, type OpenSocket } from '../sockets.ts'
-import type { ChunkPool } from './chunk-pool.ts'
+import { CHUNK_BYTES_MAX, type ChunkPool } from './chunk-pool.ts'
 import type { Inflow } from './inflow.ts'
 import {
   type Adoption,
@@ -37,6 +37,8 @@ export interface RelayDeps {
 interface Chunk {
   readonly buffer: Buffer
   length: number
+  /** A shared buffer belongs to the event loop, and is full. */
+  readonly isShared: boolean
 }
 
 export class Relay implements Receiver {
@@ -137,7 +139,11 @@ export class Relay implements Receiver {
     for (let at = start; at < end;) {
       let chunk = this.#chunks.at(-1)
       if (chunk === undefined || chunk.length === chunk.buffer.length) {
-        chunk = { buffer: this.#deps.pool.lend(Math.max(end - at, this.#unsentBytes)), length: 0 }
+        chunk = {
+          buffer: this.#deps.pool.lend(Math.max(end - at, this.#unsentBytes)),
+          length: 0,
+          isShared: false,
+        }
         this.#chunks.push(chunk)
       }
       const count = bytes.copy(chunk.buffer, chunk.length, at, end)
@@ -145,6 +151,15 @@ export class Relay implements Receiver {
       this.#unsentBytes += count
       at += count
     }
+  }
+
+  /** The event loop leaves the bytes alone until they are counted as sent, or the socket closes. */
+  queueShared(bytes: Buffer): void {
+    for (let at = 0; at < bytes.length; at += CHUNK_BYTES_MAX) {
+      const buffer = bytes.subarray(at, at + CHUNK_BYTES_MAX)
+      this.#chunks.push({ buffer, length: buffer.length, isShared: true })
+    }
+    this.#unsentBytes += bytes.length
   }
 
   flush(): void {
@@ -158,9 +173,9 @@ export class Relay implements Receiver {
 
   readonly #onSent = (error?: Error | null): void => {
     if (error || this.#socket.destroyed) return
-    const { buffer, length } = this.#writing!
+    const { buffer, length, isShared } = this.#writing!
     this.#writing = undefined
-    this.#deps.pool.giveBack(buffer)
+    if (!isShared) this.#deps.pool.giveBack(buffer)
     this.#unsentBytes -= length
     Atomics.add(this.#counters, SENT, length)
     if (this.#drainBytes !== undefined) this.awaitDrain(this.#drainBytes - length)
@@ -194,7 +209,7 @@ export class Relay implements Receiver {
     clearImmediate(this.#poll)
     relays.delete(this.#id)
     inflow.forget(this)
-    for (const { buffer } of this.#chunks.splice(0)) pool.giveBack(buffer)
+    for (const { buffer, isShared } of this.#chunks.splice(0)) if (!isShared) pool.giveBack(buffer)
     port.postMessage(this.#failure)
     ring.put(CLOSED, this.#id)
   }

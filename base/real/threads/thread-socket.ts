@@ -15,9 +15,11 @@ import {
   type Failure,
   IS_STOPPED,
   newCounters,
+  placeOf,
   READ_LIMIT,
   READ_ON,
   SENT,
+  SHARED_BYTES,
 } from './messages.ts'
 import type { RingWriter } from './ring.ts'
 
@@ -31,6 +33,7 @@ export class ThreadSocket extends EventEmitter implements StreamSocket, SocketTh
   destroyed = false
   writableNeedDrain = false
   readonly #ring: RingWriter
+  readonly #blocks: SharedArrayBuffer
   readonly #id: number
   readonly #onOpen: (open: OpenSocket) => void
   #receiver: Receiver | undefined
@@ -41,9 +44,15 @@ export class ThreadSocket extends EventEmitter implements StreamSocket, SocketTh
   #writtenBytes = 0
   #receivedBytes = 0
 
-  constructor(ring: RingWriter, id: number, onOpen: (open: OpenSocket) => void) {
+  constructor(
+    ring: RingWriter,
+    blocks: SharedArrayBuffer,
+    id: number,
+    onOpen: (open: OpenSocket) => void,
+  ) {
     super()
     this.#ring = ring
+    this.#blocks = blocks
     this.#id = id
     this.#onOpen = onOpen
     this.on('error', () => {})
@@ -63,7 +72,8 @@ export class ThreadSocket extends EventEmitter implements StreamSocket, SocketTh
   write(bytes: Uint8Array): void {
     const ring = this.#ring
     const { payloadBytesMax } = ring
-    if (bytes.length <= payloadBytesMax) ring.put(BYTES, this.#id, bytes)
+    if (bytes.buffer === this.#blocks) ring.put(SHARED_BYTES, this.#id, placeOf(bytes))
+    else if (bytes.length <= payloadBytesMax) ring.put(BYTES, this.#id, bytes)
     else {
       for (let at = 0; at < bytes.length; at += payloadBytesMax)
         ring.put(BYTES, this.#id, bytes.subarray(at, at + payloadBytesMax))

@@ -23,6 +23,8 @@ export const PARTED_FROM_BYTES = 256 * 1024
 /** Each part costs one write and one event loop iteration. */
 const PART_BYTES_MAX = 512 * 1024
 const PART_BYTES_MIN = 128 * 1024
+/** A part that the network threads take costs several wake-ups, so it is larger. */
+const THREAD_PART_BYTES_MAX = 1024 * 1024
 /** Several parts let the client receive one while the next is read. */
 const PARTS_MIN = 3
 /** Concurrent disk reads per response, which keep the disk busy while earlier parts are sent. */
@@ -157,8 +159,12 @@ export class ChunkedResponse {
     const { ticket, owner } = this.#options
     if (this.#isOver || this.#hasFailed || this.#leftBytes === 0 || ticket.isAbandoned) return false
     // Cached records are read only when they can be sent immediately.
-    const isCold = this.#isAtCold || this.#index === this.#options.records.length
-    if (this.#parts.length >= (isCold ? COLD_PARTS_AHEAD : 1)) return false
+    const { records: all, coldReads } = this.#options
+    const isCold = this.#isAtCold || this.#index === all.length
+    // The position of a further slice is known only once the previous one has been read.
+    const isAhead =
+      isCold || (this.#doneBytes === 0 && coldReads.isShared(all[this.#index]!.sizeBytes))
+    if (this.#parts.length >= (isAhead ? COLD_PARTS_AHEAD : 1)) return false
     return !this.#waitsForClient || (ticket.parts.length === 0 && !owner.isCongested)
   }
 
@@ -183,7 +189,7 @@ export class ChunkedResponse {
   }
 
   #nextPart(): Part {
-    return this.#sharedPart() ?? (this.#isAtCold ? this.#coldPart() : this.#warmPart())
+    return this.#sharedPart() ?? this.#asyncPart() ?? this.#warmPart()
   }
 
   /** Builds a part from records just read for another client, or returns undefined. */
@@ -207,14 +213,23 @@ export class ChunkedResponse {
   }
 
   /**
-   * Reads all remaining records of one partition from disk as one part, because the batch boundary
-   * at which a shorter read would end is not known in advance.
+   * Reads records of one partition on the thread pool, or returns undefined if the event loop
+   * should read them. Cold records are read as one part, because the batch boundary at which a
+   * shorter read would end is not known in advance.
    */
-  #coldPart(): Part {
+  #asyncPart(): Part | undefined {
     const { records: all, coldReads } = this.#options
-    const records = all[this.#index]!
+    const records = all[this.#index]
+    if (records === undefined) return undefined
+    let sizeBytes = records.sizeBytes - this.#doneBytes
+    if (!this.#isAtCold) {
+      // A stalled client would keep the few shared blocks from the others.
+      if (!this.#waitsForClient) return undefined
+      if (!coldReads.isShared(Math.min(sizeBytes, THREAD_PART_BYTES_MAX))) return undefined
+      sizeBytes = this.#sliceBytes(records, THREAD_PART_BYTES_MAX, true)
+      if (!coldReads.isShared(sizeBytes)) return undefined
+    }
     const pieces = this.#fieldsUpTo(records.at)
-    const sizeBytes = records.sizeBytes - this.#doneBytes
     this.#spend(sizeBytes)
     this.#moveOn(records, sizeBytes)
     const read = records.ahead ?? coldReads.read({ ...records, sizeBytes })

@@ -3,10 +3,14 @@
  * next fetches what follows its last response, so that range is read ahead and verified while the
  * consumer is busy.
  *
+ * With network threads, large ranges of cached records are read in the same way. They go into a
+ * shared block, which a thread verifies and sends, so the event loop reads only batch headers.
+ *
  * Invariants: only a few reads run concurrently, so that an fsync always finds a free thread.
  * Read-ahead data is served only if a fresh lookup resolves to the position it was read from.
  */
 import type { Clock, Timer } from '../../../base/clock.ts'
+import type { SharedBlocks } from '../../../base/network.ts'
 import { Slots } from '../../../storage/log/concurrency.ts'
 import type { ReadPlan } from '../../../storage/log/partition-log.ts'
 import type { PartitionPort } from '../../broker.ts'
@@ -15,8 +19,10 @@ import { Chunk } from '../response-writer.ts'
 import { reportUnreadable } from './fetch-response.ts'
 import { type ReadStart, readStartOf } from './shared-reads.ts'
 
-/** The thread pool has 16 threads. */
+/** The limit for cold reads, and that for cached ones. The thread pool has 16 threads. */
 const CONCURRENT_READS_MAX = 4
+/** The event loop reads and verifies less than this sooner than it can hand it to others. */
+const SHARED_FROM_BYTES = 192 * 1024
 /** Sweep interval. Unclaimed read-ahead data is dropped after one to two intervals. */
 const KEPT_MS = 1000
 
@@ -37,12 +43,14 @@ export class ColdRead {
   /** True if the read was already unclaimed at the last sweep. */
   isOld = false
   onDone: (() => void) | undefined
+  readonly #verify: SharedBlocks['verify'] | undefined
   #isWanted = true
 
-  constructor(range: RecordRange, pool: ConnectionBufferPool, slots: Slots) {
+  constructor(range: RecordRange, chunk: Chunk, slots: Slots, verify?: SharedBlocks['verify']) {
     this.range = range
     this.place = readStartOf(range.plan)
-    this.chunk = new Chunk(pool.lend(range.sizeBytes), pool)
+    this.chunk = chunk
+    this.#verify = verify
     this.chunk.uses++ // held until the read stops writing to it
     // A rejection here is a bug, and is left unhandled so that it terminates the process.
     void slots.run(() => this.#run())
@@ -72,6 +80,7 @@ export class ColdRead {
           buffer,
           done,
           sizeBytes - done,
+          this.#verify,
         )
         if (copied === 0) break
         done += copied
@@ -88,17 +97,37 @@ export class ColdRead {
 export class ColdReads {
   readonly #clock: Clock
   readonly #pool: ConnectionBufferPool
+  readonly #blocks: SharedBlocks | undefined
   readonly #slots = new Slots(CONCURRENT_READS_MAX)
+  readonly #cachedSlots = new Slots(CONCURRENT_READS_MAX)
   readonly #ahead = new Map<PartitionPort, ColdRead[]>()
   #sweep: Timer | undefined
 
-  constructor(clock: Clock, pool: ConnectionBufferPool) {
+  constructor(clock: Clock, pool: ConnectionBufferPool, blocks?: SharedBlocks) {
     this.#clock = clock
+    this.#blocks = blocks
     this.#pool = pool
   }
 
+  /** Whether a read of this size would leave the bytes to the network threads. */
+  isShared(sizeBytes: number): boolean {
+    return sizeBytes >= SHARED_FROM_BYTES && sizeBytes <= (this.#blocks?.lendableBytes ?? 0)
+  }
+
   read(range: RecordRange): ColdRead {
-    return new ColdRead(range, this.#pool, this.#slots)
+    const { sizeBytes, plan } = range
+    const pool = this.#pool
+    if (!this.isShared(sizeBytes))
+      return new ColdRead(range, new Chunk(pool.lend(sizeBytes), pool), this.#slots)
+    const blocks = this.#blocks!
+    pool.memory.take(sizeBytes)
+    const giveBack = (block: Buffer): void => {
+      blocks.giveBack(block)
+      pool.memory.release(sizeBytes)
+    }
+    const chunk = new Chunk(blocks.lend(), { giveBack })
+    const slots = plan.isCold ? this.#slots : this.#cachedSlots
+    return new ColdRead(range, chunk, slots, (bytes) => blocks.verify(bytes))
   }
 
   /** Reads up to `wantedBytes` past the end of `done`, if there is memory to spare. */

@@ -92,6 +92,9 @@ export class ReadPlan {
   }
 }
 
+/** Does the work of `areCrcsValid` on another thread. */
+export type VerifyCrcs = (bytes: Buffer) => Promise<boolean>
+
 const HINTS = 8
 const LOGGED_MAX = 100
 /** A read this far behind the log end is likely to miss the page cache. */
@@ -431,13 +434,14 @@ export class LogReader {
     }
   }
 
-  /** Like `copy`, but reads on the thread pool. */
+  /** Like `copy`, but reads on the thread pool. With `verify`, the CRCs are checked elsewhere. */
   async copyAsync(
     plan: ReadPlan,
     upTo: number,
     target: Buffer,
     at: number,
     limitBytes: number,
+    verify?: VerifyCrcs,
   ): Promise<number> {
     assert(at + limitBytes <= target.length, 'the range is within the target')
     const { nextOffset } = plan
@@ -460,6 +464,8 @@ export class LogReader {
         this.#onFailure(this.#segmentOf(plan), error)
         throw error
       }
+      const isVerified =
+        verify !== undefined && (await verify(target.subarray(start, start + length)))
       // The caller looks up aborted transactions next, and those leave the log with their segment.
       if (visited.some(([one, cuts]) => one.state === 'gone' || one.cuts !== cuts)) {
         plan.segment = undefined
@@ -467,7 +473,7 @@ export class LogReader {
         return 0
       }
       if (length < wanted && copied === 0) this.#onShortFile(segment, plan)
-      const taken = this.#take(segment, plan, upTo, target, start, length, copied === 0)
+      const taken = this.#take(segment, plan, upTo, target, start, length, copied === 0, isVerified)
       copied += taken
       if (!this.#moveOn(segment, plan, upTo) || plan.isFromDevice) return copied
       // A follower must learn of removed tombstones before it gets the compacted records.
@@ -525,6 +531,7 @@ export class LogReader {
     start: number,
     length: number,
     isFirst: boolean,
+    areCrcsVerified = false,
   ): number {
     const { integrity, epochs, offsets } = this.#state
     const intactLimit = integrity.readLimit(plan.nextOffset)
@@ -537,7 +544,7 @@ export class LogReader {
     }
     // Batches are checked one by one only to locate a CRC error.
     // Mutation test: serve-corrupt-batch
-    const hasCrcError = !areCrcsValid(target, start, start + length)
+    const hasCrcError = !areCrcsVerified && !areCrcsValid(target, start, start + length)
     while (at + RECORDS_AT <= start + length && expected < intactLimit) {
       const size = batchSizeAt(target, at)
       const isWhole = size >= RECORDS_AT && at + size <= start + length
