@@ -1,7 +1,7 @@
 /** Ends the connections of clients whose certificates have expired or are no longer trusted. */
 import type { X509Certificate } from 'node:crypto'
 import { certificatesIn } from '../pem.ts'
-import { isSignedBy, type SocketHandle } from './sockets.ts'
+import type { SocketHandle } from './sockets.ts'
 
 const CHECK_MS = 2000
 
@@ -21,7 +21,10 @@ export class CertifiedClients {
     this.#onEnded = onEnded
   }
 
-  add(socket: SocketHandle, remote: string, chain: readonly X509Certificate[]): void {
+  add(socket: SocketHandle, remote: string, sent: readonly X509Certificate[]): void {
+    // A client may send certificates that have nothing to do with its own.
+    const end = sent.findIndex((one, at) => at > 0 && !isSignedBy(sent[at - 1]!, one))
+    const chain = end === -1 ? sent : sent.slice(0, end)
     this.#clients.set(socket, { remote, chain, endsAtMs: Date.parse(chain[0]!.validTo) })
     this.#timer ??= setInterval(() => {
       this.#end('the client certificate has expired', ({ endsAtMs }) => Date.now() > endsAtMs)
@@ -58,3 +61,6 @@ export class CertifiedClients {
     }
   }
 }
+
+const isSignedBy = (one: X509Certificate, issuer: X509Certificate): boolean =>
+  one.checkIssued(issuer) && one.verify(issuer.publicKey)

@@ -3,7 +3,6 @@
  * same code runs on the event loop and on a network thread. It enforces no limit and makes no
  * decision about a peer, because the event loop does that for all threads.
  */
-import type { X509Certificate } from 'node:crypto'
 import type net from 'node:net'
 import type * as tls from 'node:tls'
 import type { SocketThread } from '../network.ts'
@@ -39,7 +38,7 @@ export interface Opening {
 
 /** The certificate that a peer has presented. */
 export interface TlsPeer {
-  /** The certificate in DER format, followed by the issuers that have signed it. */
+  /** The certificate in DER format, followed by the others that the peer has sent. */
   readonly chain: readonly Uint8Array[]
   /** OpenSSL's code for the reason why the certificate is not trusted, if it is not. */
   readonly distrust: string | undefined
@@ -195,13 +194,6 @@ export function peerOf(socket: tls.TLSSocket): TlsPeer | undefined {
   let one = socket.getPeerX509Certificate()
   if (one === undefined) return undefined
   const chain = [one.raw]
-  // A peer may send certificates that have nothing to do with its own.
-  while (one.issuerCertificate && isSignedBy(one, one.issuerCertificate)) {
-    one = one.issuerCertificate
-    chain.push(one.raw)
-  }
+  for (one = one.issuerCertificate; one; one = one.issuerCertificate) chain.push(one.raw)
   return { chain, distrust: socket.authorized ? undefined : String(socket.authorizationError) }
 }
-
-export const isSignedBy = (one: X509Certificate, issuer: X509Certificate): boolean =>
-  one.checkIssued(issuer) && one.verify(issuer.publicKey)

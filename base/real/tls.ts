@@ -154,11 +154,11 @@ export class TlsListeners {
     asks: CertificateDemand,
     authorities: string | undefined,
   ): boolean {
-    const chain = peer?.chain.map((one) => new X509Certificate(one))
+    const chain = (): X509Certificate[] => peer!.chain.map((one) => new X509Certificate(one))
     const reason = asks === 'none' ? undefined : rejectionReason(peer, asks)
     if (reason === undefined) {
-      if (chain === undefined) return true
-      this.#clients.add(socket, remote, chain)
+      if (peer === undefined) return true
+      this.#clients.add(socket, remote, chain())
       const { authorities: present = '' } = this.#certificate
       if (present !== authorities) this.#clients.trustOnly(present, [socket])
       return !socket.destroyed
@@ -166,7 +166,7 @@ export class TlsListeners {
     this.#options.onRefused(
       remote,
       reason,
-      peer?.distrust === 'CERT_HAS_EXPIRED' ? chain : undefined,
+      peer?.distrust === 'CERT_HAS_EXPIRED' ? chain() : undefined,
     )
     return false
   }

@@ -65,7 +65,7 @@ interface Slice {
 
 interface Part {
   readonly pieces: readonly ResponseChunk[]
-  /** A disk read whose records follow `pieces`. */
+  /** A read on the thread pool, whose records follow `pieces`. */
   readonly cold: { readonly read: ColdRead; readonly records: PartedRecords } | undefined
 }
 
