@@ -1,6 +1,7 @@
 /** The outcomes and the cancellation of jobs, as a program sees them. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { freePort } from '../../base/testing/free-ports.ts'
 import { json, queue, Reject, string } from '../../libraries/queue/queue.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { QUICK_SETTINGS } from './queue-fixture.ts'
@@ -58,5 +59,17 @@ describe('odradek/queue with outcomes', () => {
     await web.drained()
     assert.deepEqual(started, ['four', 'bad', 'odd', 'long', 'again'])
     assert.equal((await web.counts()).failed, 3)
+  })
+
+  it('ends a wait at its signal while the brokers are unreachable', async () => {
+    const brokers = `127.0.0.1:${await freePort()}`
+    await using web = queue('sums', string, {
+      brokers,
+      result: string,
+      connectTimeout: 300,
+      log() {},
+    })
+    const signal = AbortSignal.timeout(10)
+    await assert.rejects(web.outcome('a', { signal }), { name: 'TimeoutError' })
   })
 })

@@ -22,6 +22,7 @@ import {
   DECLARE,
   ID_HEADER,
   type JobOperation,
+  KEEP_HEADER,
   SCHEDULE,
   UNSCHEDULE,
 } from '../../base/wire/messages/1000-queue-jobs.ts'
@@ -129,7 +130,7 @@ export class Adder {
   }
 
   async #addIndexed(record: ProducerRecord, terms: Terms | undefined, deadlineMs: number) {
-    const { id = `${this.#idPrefix}-${this.#serial++}`, delayMs, runAtMs } = terms ?? IMMEDIATE
+    const { id = this.#newId(record), delayMs, runAtMs } = terms ?? IMMEDIATE
     const fields = { ...contentsOf(record), delayMs, runAtMs, token: this.#random.uint32() | 0 }
     const isOrdered = record.key != null && delayMs === 0
     this.#pendingWithKeys += Number(isOrdered)
@@ -141,6 +142,13 @@ export class Adder {
     } finally {
       this.#pendingWithKeys -= Number(isOrdered)
     }
+  }
+
+  /** A service may give the ID of an outcome to its users, who must not guess those of others. */
+  #newId({ headers = [] }: ProducerRecord): string {
+    if (!headers.some(({ key }) => key === KEEP_HEADER))
+      return `${this.#idPrefix}-${this.#serial++}`
+    return this.#random.bytes(16).toString('hex')
   }
 
   async schedule(

@@ -5,6 +5,7 @@
  *     await mails.add({ to: 'user@example.com' })
  *     await mails.work({ concurrency: 20 }, (mail) => send(mail))
  */
+import { addAbortListener } from 'node:events'
 import { inTime } from '../../base/clock.ts'
 import { UserError } from '../../base/errors.ts'
 import { checkOptionNames } from '../../base/option-names.ts'
@@ -204,7 +205,11 @@ class TopicQueue<T> implements Queue<T> {
     checkObject('the options of outcome()', options, '{ signal }')
     checkOptionNames('outcome()', options, { signal: true })
     const { signal } = options
-    const { status, value } = await (await this.#connected()).waiter.wait(id, signal)
+    if (signal !== undefined && !(signal instanceof AbortSignal)) {
+      throw new UserError(`signal must be an AbortSignal, not ${String(signal)}`)
+    }
+    const { waiter } = await unlessAborted(this.#connected(), signal)
+    const { status, value } = await waiter.wait(id, signal)
     if (status === FAILED) return { status: 'failed', error: value!.toString() }
     if (status !== COMPLETED) return { status: 'cancelled' }
     const decode = () => decodeJob(codec, { value, headers: [] })
@@ -413,4 +418,10 @@ class TopicQueue<T> implements Queue<T> {
       throw explained(error, cluster, this.name, group)
     }
   }
+}
+
+async function unlessAborted<R>(wait: Promise<R>, signal: AbortSignal | undefined): Promise<R> {
+  const { promise, reject } = Promise.withResolvers<never>()
+  using _ = signal && addAbortListener(signal, () => reject(signal.reason))
+  return await Promise.race([wait, promise])
 }
