@@ -289,7 +289,7 @@ describe('chaos-tests/operations: backup and restore', function () {
     const jobs = mails()
     const done: string[] = []
     try {
-      assert.equal(await jobs.cancel('later'), true)
+      assert.equal(await jobs.cancel('later'), 'removed')
       await jobs.work({}, async (job) => void done.push(job))
       await until('the jobs have run', () => done.length >= 2)
       await sleep(1000) // No other job may run.

@@ -105,7 +105,10 @@ function addingTests(fixture: Fixture): void {
     const times = [1500, 1000, 2000].map((delayMs) => Date.now() + delayMs)
     await Promise.all(times.map((runAt) => q.jobs.add(`${runAt}`, { runAt })))
     assert.deepEqual(await q.jobs.counts(), { waiting: 0, delayed: 4, running: 0, failed: 0 })
-    assert.deepEqual([await q.jobs.cancel('never'), await q.jobs.cancel('never')], [true, false])
+    assert.deepEqual(
+      [await q.jobs.cancel('never'), await q.jobs.cancel('never')],
+      ['removed', false],
+    )
     await q.jobs.drained()
     assert.ok(late.length === 3 && late.every((ms) => ms >= 0 && ms < 1000), `${late}`)
   })

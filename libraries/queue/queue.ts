@@ -5,7 +5,6 @@
  *     await mails.add({ to: 'user@example.com' })
  *     await mails.work({ concurrency: 20 }, (mail) => send(mail))
  */
-import { addAbortListener } from 'node:events'
 import { inTime } from '../../base/clock.ts'
 import { UserError } from '../../base/errors.ts'
 import { checkOptionNames } from '../../base/option-names.ts'
@@ -420,8 +419,10 @@ class TopicQueue<T> implements Queue<T> {
   }
 }
 
-async function unlessAborted<R>(wait: Promise<R>, signal: AbortSignal | undefined): Promise<R> {
+function unlessAborted<R>(wait: Promise<R>, signal: AbortSignal | undefined): Promise<R> {
   const { promise, reject } = Promise.withResolvers<never>()
-  using _ = signal && addAbortListener(signal, () => reject(signal.reason))
-  return await Promise.race([wait, promise])
+  const abort = () => reject(signal!.reason)
+  if (signal?.aborted) abort()
+  signal?.addEventListener('abort', abort)
+  return Promise.race([wait, promise]).finally(() => signal?.removeEventListener('abort', abort))
 }

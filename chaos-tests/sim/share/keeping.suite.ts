@@ -199,7 +199,7 @@ function jobTests(): void {
     await runFor(all, 15_000)
     await all.start(1)
     await all.ask(early)
-    assert.equal((await all.ask(calls))[1], true)
+    assert.equal((await all.ask(calls))[1], 'removed')
     assert.deepEqual(await all.read('jobs'), ['1', '2'])
   })
 }

@@ -53,9 +53,14 @@ async function play(all: Operated, random: SimRandom): Promise<void> {
         await own.add('job', { id, delay, key: `${random.below(9)}` })
         if (random.below(5) === 0) await own.add('again', { id, key: `${random.below(9)}` })
         if (random.below(5) > 0) job.fate = 'queued'
-        // A retried cancellation reports false if its first attempt has taken effect.
-        else if (await own.adder.cancel(id)) job.fate = 'cancelled'
-      } catch {}
+        else {
+          assert.equal(await own.adder.cancel(id), 'removed')
+          // A job that was due stays in the log.
+          if (own.client.clock.nowMs() + SKEW_MS < job.dueMs) job.fate = 'cancelled'
+        }
+      } catch (error) {
+        if (error instanceof assert.AssertionError) throw error
+      }
     }
   }
   const adding = [q, new SimQueue(all, 'jobs')].map(addJobs)
