@@ -581,45 +581,69 @@ describe('kafka/server/fetch/fetch', () => {
       })
     })
 
-    it('is complete for any batch size, cache state and client speed', async () => {
-      const random = new SimRandom(SEED)
-      const usedBytes = fixture.server.memory.usedBytes
-      for (const index of [0, 1, 2]) {
-        const sizes = Array.from({ length: 12 }, () => random.pick([10, 3000, 90_000, 700_000]))
-        fill(index, ...sizes.map((sizeBytes) => batchOf(5, Math.ceil(sizeBytes / 5))))
-      }
-      const readers = [0, 1, 2].map(() => ({ one: fixture.client(), offsets: [0, 0, 0] }))
-      for (let run = 0; run < 30; run++) {
-        const { one, offsets } = random.pick(readers)
-        client = one
-        client.connection.isReading = false
-        const limits = offsets.map(() => random.pick([750_000, MB, 3 * MB]))
-        for (const index of [0, 1, 2]) partition(index).isCold = random.chance(0.5)
-        const wanted = offsets.map((offset, index) => ({ index, offset, maxBytes: limits[index]! }))
-        client.send(fetch, 12, requestOf(12, wanted))
-        while (fixture.server.probe.inFlight > 0) {
-          partition(random.below(3)).finishReads()
-          client.connection.take(random.below(MB))
-          if (client.connection.queuedBytes() === 0) client.connection.handler!.onDrain()
-          await new Promise(setImmediate)
-          fixture.clock.endTurn()
+    for (const blocks of [0, 2, 32]) {
+      it(`is whole for any batches, cache and client, with ${blocks} shared blocks`, async () => {
+        fixture.blocks.count = blocks
+        const random = new SimRandom(SEED)
+        const usedBytes = fixture.server.memory.usedBytes
+        for (const index of [0, 1, 2]) {
+          const sizes = Array.from({ length: 12 }, () => random.pick([10, 3000, 90_000, 700_000]))
+          fill(index, ...sizes.map((sizeBytes) => batchOf(5, Math.ceil(sizeBytes / 5))))
         }
-        client.connection.take()
-        client.connection.handler!.onDrain()
-        for (const [index, { records }] of partsOf(client.fetched(12)).entries()) {
-          const stored = partition(index).batches.slice(offsets[index]! / 5)
-          assert.ok(records.length > 0 && records.length <= limits[index]!)
-          assert.ok(records.equals(Buffer.concat(stored, records.length)), `run ${run}`)
-          const end = offsets[index]! + countRecords(records, 0, records.length)
-          offsets[index] = end % partition(index).logEndOffset
+        const readers = [0, 1, 2].map(() => ({ one: fixture.client(), offsets: [0, 0, 0] }))
+        for (let run = 0; run < 30; run++) {
+          const { one, offsets } = random.pick(readers)
+          client = one
+          client.connection.isReading = false
+          const limits = offsets.map(() => random.pick([750_000, MB, 3 * MB]))
+          for (const index of [0, 1, 2]) partition(index).isCold = random.chance(0.5)
+          const wanted = offsets.map((offset, index) => ({
+            index,
+            offset,
+            maxBytes: limits[index]!,
+          }))
+          client.send(fetch, 12, requestOf(12, wanted))
+          while (fixture.server.probe.inFlight > 0) {
+            // Reads of one partition end in any order too.
+            const { coldReads } = partition(random.below(3))
+            for (const finish of coldReads.splice(0).reverse()) finish()
+            client.connection.take(random.below(MB))
+            if (client.connection.queuedBytes() === 0) client.connection.handler!.onDrain()
+            await new Promise(setImmediate)
+            fixture.clock.endTurn()
+          }
+          client.connection.take()
+          client.connection.handler!.onDrain()
+          for (const [index, { records }] of partsOf(client.fetched(12)).entries()) {
+            const stored = partition(index).batches.slice(offsets[index]! / 5)
+            assert.ok(records.length > 0 && records.length <= limits[index]!)
+            assert.ok(records.equals(Buffer.concat(stored, records.length)), `run ${run}`)
+            const end = offsets[index]! + countRecords(records, 0, records.length)
+            offsets[index] = end % partition(index).logEndOffset
+          }
         }
-      }
-      for (let turns = 0; turns < 3; turns++) {
-        for (const index of [0, 1, 2]) partition(index).finishReads()
-        await settle()
-      }
-      fixture.clock.advance(2000)
-      assert.equal(fixture.server.memory.usedBytes, usedBytes)
+        for (let turns = 0; turns < 3; turns++) {
+          for (const index of [0, 1, 2]) partition(index).finishReads()
+          await settle()
+        }
+        fixture.clock.advance(2000)
+        assert.equal(fixture.server.memory.usedBytes, usedBytes)
+        assert.deepEqual([fixture.blocks.lent.size, fixture.blocks.loans > 0], [0, blocks > 0])
+      })
+    }
+
+    it('is read into shared blocks, which return if the client disconnects', async () => {
+      const { blocks, server } = fixture
+      const { usedBytes } = server.memory
+      blocks.count = 32
+      client.send(fetch, 12, requestOf(12, asks))
+      await settle()
+      client.connection.finish()
+      await settle()
+      assert.equal(blocks.lent.size, 3, 'the reads still write to them')
+      for (const index of [0, 1, 2]) partition(index).finishReads()
+      await settle()
+      assert.deepEqual([blocks.lent.size, server.memory.usedBytes], [0, usedBytes])
     })
 
     it('is not streamed if it contains aborted transactions', () => {

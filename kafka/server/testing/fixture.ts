@@ -18,6 +18,7 @@ import type { Broker, DataPort, NodeEndpoint, TopicPort } from '../../broker.ts'
 import { KafkaServer } from '../listener.ts'
 import type { CloseReason } from '../managed-connection.ts'
 import type { ServerOptions } from '../options.ts'
+import { FakeBlocks } from './fake-blocks.ts'
 import { FakeClock } from './fake-clock.ts'
 import { type FakeConnection, FakeNetwork } from './fake-network.ts'
 import { FakePartition } from './fake-partition.ts'
@@ -112,12 +113,13 @@ export class Fixture {
     worthBytes: 1,
     run: (work, bytes, input, done) => this.jobs.push(() => done(work.run(bytes, input))),
   }
+  readonly blocks = new FakeBlocks()
   readonly server: KafkaServer
 
   constructor(options: Partial<ServerOptions> = {}, apis?: readonly Api[], broker?: object) {
-    const { clock, turn, network, logger, data, workers } = this
+    const { clock, turn, network, logger, data, workers, blocks } = this
     this.server = new KafkaServer(
-      { clock, turn, network, logger, random: countingRandom(), workers },
+      { clock, turn, network, logger, random: countingRandom(), workers, blocks },
       { data, cluster: {}, ...broker } as unknown as Broker,
       { poisonsBuffers: true, ...options },
       apis,
