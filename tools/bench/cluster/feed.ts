@@ -88,7 +88,7 @@ async function prepareFollowers(context: BenchmarkContext): Promise<Prepared> {
   }
 }
 
-/** A round trip is one ListOffsets request for one partition, sent in turn with `sync`. */
+/** A round trip is a ListOffsets request to one leader, or to all three concurrently. */
 async function prepareSync(context: BenchmarkContext): Promise<Prepared> {
   const group = await sharedCluster(context)
   const rows = topic('table-sync', { key: string, value: json<number>() })
@@ -105,9 +105,11 @@ async function prepareSync(context: BenchmarkContext): Promise<Prepared> {
   }
   async function run(seconds: number): Promise<Results> {
     const [trips, idle, written]: [number[], number[], number[]] = [[], [], []]
+    const [tripsToAll, all] = [[] as number[], [...Array(PARTITIONS).keys()]]
     const startMs = performance.now()
     while (performance.now() < startMs + 500 * seconds) {
       await timed(trips, () => lookup.offset(rows.name, trips.length % PARTITIONS, 'latest'))
+      await timed(tripsToAll, () => lookup.offsets(rows.name, all, 'latest'))
       await timed(idle, () => table.sync())
     }
     do {
@@ -118,6 +120,7 @@ async function prepareSync(context: BenchmarkContext): Promise<Prepared> {
     } while (performance.now() < startMs + 1000 * seconds)
     return {
       'round trip p50 ms': quantile(trips, 0.5),
+      'round trip to all p50 ms': quantile(tripsToAll, 0.5),
       'idle p50 ms': quantile(idle, 0.5),
       'idle p99 ms': quantile(idle, 0.99),
       'after a send p50 ms': quantile(written, 0.5),
