@@ -50,7 +50,7 @@ async function prepareFollowers(context: BenchmarkContext): Promise<Prepared> {
   async function run(seconds: number): Promise<Results> {
     latencies = []
     const [count, startMs, cpu] = [RATE * seconds, performance.now(), cpuSeconds(process.pid)]
-    const sends: Promise<unknown>[] = []
+    const sends: Promise<number>[] = []
     while (sends.length < count) {
       const dueMs = startMs + (1000 * sends.length) / RATE
       if (dueMs > performance.now()) await sleep(1)
@@ -59,15 +59,17 @@ async function prepareFollowers(context: BenchmarkContext): Promise<Prepared> {
           key: `chat-${sent % FOLLOWERS}`,
           value: { index: sent++, dueMs, text: TEXT },
         }
-        sends.push(client.send(tokens, record))
+        sends.push(client.send(tokens, record).then(() => performance.now() - dueMs))
       }
     }
-    await Promise.all(sends)
+    const acknowledged = await Promise.all(sends)
     await until('the followers have every record', () => latencies.length >= count)
     return {
       'p50 ms': quantile(latencies, 0.5),
       'p99 ms': quantile(latencies, 0.99),
       'max ms': quantile(latencies, 1),
+      'producer p50 ms': quantile(acknowledged, 0.5),
+      'producer p99 ms': quantile(acknowledged, 0.99),
       'connections of followers': followerSockets,
       'client cores': (cpuSeconds(process.pid) - cpu) / seconds,
       'client MB': residentBytes(process.pid) / 1e6,
