@@ -53,6 +53,9 @@ function leavesOf(command: Command, path: readonly string[] = []): [string, Comm
 /** Returns the values of a command's arguments and options, by name. */
 function wordsFor(path: string, { nodes, user, name, group }: Target): Record<string, string> {
   const named = { topic: name, group, user: 'bob' }[path.split(' ')[0]!] ?? name
+  let file = path === 'doctor' ? '' : nodes.write('string.avsc', '"string"')
+  if (path === 'apply')
+    file = nodes.write(`${name}.yaml`, `topics: { ${name}: { settings: { retention.ms: 1234567 } } }`)
   return {
     name: named,
     topic: name,
@@ -67,7 +70,7 @@ function wordsFor(path: string, { nodes, user, name, group }: Target): Record<st
     query: `select count(*) from "${name}"`,
     subject: `${name}-value`,
     version: '1',
-    file: path === 'doctor' ? '' : nodes.write('string.avsc', '"string"'),
+    file,
     url: nodes.urlOf(8081),
     source: nodes.brokers,
     operation: 'all',
@@ -86,6 +89,7 @@ function wordsFor(path: string, { nodes, user, name, group }: Target): Record<st
     '--seconds': '1',
     '--group': group,
     '--topic': /^(transaction|demo)/.test(path) ? '' : name,
+    '--key': path === 'queue cancel' ? 'k' : '',
     '--set': path.startsWith('schema') ? 'NONE' : '',
     '--file': path.startsWith('debug') ? `${nodes.directory}/${user}.tar.gz` : '',
   }
@@ -138,6 +142,7 @@ export function routesOf({ nodes, user, name, group }: Target): Action[] {
     partitionCount: 9,
     to: 'earliest',
     isPaused: true,
+    key: 'k',
     node: 2,
     action: 'pause',
     timeoutMs: 1,
@@ -175,7 +180,7 @@ export function routesOf({ nodes, user, name, group }: Target): Action[] {
   }
   const ofApi = Object.values<Route>(ROUTES).map(({ method, path, request }) => {
     const { required = [] } = request.json as { required?: string[] }
-    const fields = required
+    const fields = [...required, ...(path.endsWith('/cancel-jobs') ? ['key'] : [])]
       .filter((one) => !path.includes(`{${one}}`))
       .map((one) => [one, fieldOf(one)])
     return action(method, path, `${nodes.urlOf(9644)}/api/v1/`, Object.fromEntries(fields))
