@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { deleteTopics } from '../../../base/wire/messages/20-delete-topics.ts'
 import { keyIdOf } from '../../../base/wire/queue/key-id.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
+import { StepLog } from '../../../kafka/coordinator/share/queue/step-log.ts'
 import { Reject, RetryAfter } from '../../../libraries/queue/job.ts'
 import { recordOf } from '../../../libraries/queue/options.ts'
 import type { Operated } from '../scenarios/operated-cluster.ts'
@@ -178,16 +179,20 @@ describe('chaos-tests/sim: cancelling jobs', () => {
     const options = { concurrency: 10, ordering: 'key' } as const
     await q.work(options, (job) => (job === 'first' ? gate.promise : ran.push(job)))
     await all.ask(q.add('first', { id: 'first', key: 'k' }))
+    // Behind another waiting job, a cancelled one is still part of the group's stored state.
+    await all.ask(q.add('second', { key: 'k' }))
     await all.ask(q.add('cancelled', { id: 'a', key: 'k' }))
-    // The new leader must read these before it finds the cancellation.
-    const filler = 'x'.repeat(20_000)
-    await all.ask(Promise.all(Array.from({ length: 1500 }, () => q.add(filler, { delay: '1d' }))))
     await all.ask(q.add('kept', { key: 'k' }))
     assert.equal(await all.ask(q.adder.cancel('a')), 'removed')
+    // The scan of the new leader takes as long as that of a long log.
+    const { scan } = StepLog.prototype
+    StepLog.prototype.scan = function (offset) {
+      return q.client.pause(5000).then(() => scan.call(this, offset))
+    }
     const moved = failOver(all)
     gate.resolve()
-    await moved
-    assert.deepEqual(ran, ['kept'])
+    await moved.finally(() => Object.assign(StepLog.prototype, { scan }))
+    assert.deepEqual(ran, ['second', 'kept'])
   }
   scenario('delivers nothing until a new leader knows the cancellations', newLeader, 3)
 
