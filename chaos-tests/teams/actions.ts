@@ -55,7 +55,7 @@ function wordsFor(path: string, { nodes, user, name, group }: Target): Record<st
   const named = { topic: name, group, user: 'bob' }[path.split(' ')[0]!] ?? name
   let file = path === 'doctor' ? '' : nodes.write('string.avsc', '"string"')
   if (path === 'apply')
-    file = nodes.write(`${name}.yaml`, `topics: { ${name}: { settings: { retention.ms: 1234567 } } }`)
+    file = nodes.write(`${name}.yaml`, `topics: { ${name}: { settings: { retention.ms: 1h } } }`)
   return {
     name: named,
     topic: name,
