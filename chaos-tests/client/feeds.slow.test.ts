@@ -117,6 +117,24 @@ describe('odradek/client: feeds', () => {
     assert.equal((await rest)[0]!.value, 2)
   })
 
+  it('continues a long key as cheaply as a short one', async () => {
+    await using cluster = await startSimulatedCluster(1, CLIENT_TEST_SETTINGS)
+    await using f = await fixture(cluster.bootstrap)
+    const feed = await f.client.feed(f.numbers)
+    const cpuUsOf = async (key: string, count: number) => {
+      await f.client.send(
+        f.numbers,
+        range(0, count).map((value) => ({ key, value })),
+      )
+      const after = (await take(feed, key, count)).at(-2)!.position
+      const start = process.threadCpuUsage()
+      for (const _ of range(0, 2000)) await take(feed, key, 1, { after })
+      return process.threadCpuUsage(start).user
+    }
+    const [shortUs, longUs] = [await cpuUsOf('short', 2), await cpuUsOf('long', 20_000)]
+    assert.ok(longUs < 5 * shortUs + 50_000, `${longUs} against ${shortUs} microseconds`)
+  })
+
   it('fails its followers if retention has overtaken it, and then serves new ones', async () => {
     const settings = { ...CLIENT_TEST_SETTINGS, 'log.retention.check.interval.ms': '1000' }
     await using cluster = await startSimulatedCluster(1, settings)

@@ -147,6 +147,27 @@ export function feedTests(brokers: () => string): void {
     assert.ok((await valuesOf(take(feed, 'k0', 1)))[0]! > 2900)
   })
 
+  it('keeps the newest records of all partitions if its backlog exceeds the limit', async () => {
+    await using f = await fixture(brokers(), 3)
+    const chat = topic(f.numbers.name, { key: string, value: string })
+    const send = (key: string, partition: number, count: number, ageMs: number) => {
+      const [value, timestampMs] = ['x'.repeat(50_000), Date.now() - ageMs]
+      return f.client.send(
+        chat,
+        range(0, count).map(() => ({ key, value, partition, timestampMs })),
+      )
+    }
+    await send('moved', 1, 2, 90_000)
+    await send('busy', 0, 60, 60_000)
+    await Promise.all([send('quiet', 2, 3, 0), send('moved', 2, 1, 0)])
+    const feed = await f.client.feed(chat, { maxBytes: 1_000_000 })
+    const offsetsOf = async (key: string, count: number) =>
+      (await take(feed, key, count, { signal: AbortSignal.timeout(2000) })).map((one) => one.offset)
+    assert.deepEqual(await offsetsOf('quiet', 3), [0, 1, 2])
+    assert.deepEqual(await offsetsOf('moved', 1), [3])
+    assert.deepEqual(await offsetsOf('busy', 15), range(45, 60))
+  })
+
   it('compares keys by value, and fails only the follower of an invalid record', async () => {
     await using f = await fixture(brokers())
     await f.client.send(topic(f.numbers.name, { key: string, value: string }), [

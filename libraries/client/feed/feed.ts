@@ -104,13 +104,19 @@ class LiveFeed<K, V> extends LiveRead<FeedLoad> implements Feed<K, V> {
 
   /** Sets a follower's first record, and returns the key's partition if it has records. */
   #place(follower: Follower, id: string, after: FollowOptions['after']): number | undefined {
-    const all = [...this.load!.records.of(id)]
-    const offset = Number(after?.split('.')[2])
-    const last = all.find((one) => one.offset === offset && this.#positionOf(one) === after)
-    if (after != null && last === undefined) throw this.#missing(`position ${after} of this key`)
-    follower.next = last === undefined ? all[0] : last.next
+    const { first, last, moves = 0 } = this.load!.records.of(id) ?? {}
     // Records of another partition may precede the position here, and follow it elsewhere.
-    return all.reduce<number | undefined>((home, one) => this.#checkHome(one, home), undefined)
+    if (moves > 0) for (let one = first; one; one = one.next) this.#checkHome(one, first!.partition)
+    follower.next = first
+    if (after == null) return first?.partition
+    // The search visits only the records that the follower will get.
+    const offset = Number(after.split('.')[2])
+    let found = offset >= (first?.offset ?? 0) ? last : undefined
+    while (found !== undefined && found.offset > offset) found = found.previous
+    if (found === undefined || this.#positionOf(found) !== after)
+      throw this.#missing(`position ${after} of this key`)
+    follower.next = found.next
+    return found.partition
   }
 
   #checkHome(kept: Kept, home = kept.partition): number {
@@ -139,7 +145,7 @@ class LiveFeed<K, V> extends LiveRead<FeedLoad> implements Feed<K, V> {
 
   protected async loadAll(): Promise<FeedLoad> {
     const records = new RecentRecords(this.#bytesMax)
-    let hasJumped = false
+    let [hasJumped, isLoaded] = [false, false]
     const onJump = () => {
       hasJumped = true
     }
@@ -147,17 +153,25 @@ class LiveFeed<K, V> extends LiveRead<FeedLoad> implements Feed<K, V> {
       sinceMs: Math.max(0, this.cluster.clock.nowMs() - this.#keepMs),
       onTruncation: onJump,
       onReset: onJump,
-      apply: async (fetched) => (hasJumped ? undefined : this.#apply(records, fetched)),
+      apply: async (fetched) => (hasJumped ? undefined : this.#apply(records, fetched, isLoaded)),
     })
     await this.retried(() => reader.catchUp())
+    isLoaded = true
     return hasJumped ? this.loadAll() : { records, reader, isBroken: () => hasJumped }
   }
 
-  async #apply(records: RecentRecords, fetched: readonly ConsumedRecord[]): Promise<void> {
+  async #apply(
+    records: RecentRecords,
+    fetched: readonly ConsumedRecord[],
+    isLive: boolean,
+  ): Promise<void> {
     const { clock } = this.cluster
-    const [mayWait, nowMs] = [mayWaitFor(this.#topic), clock.monotonicMs()]
-    const add = (one: ConsumedRecord) =>
-      records.add(textOf(ownKeyOf(this.#keys, one.key!, one.headers)), one, nowMs)
+    const [mayWait, nowMs, wallMs] = [mayWaitFor(this.#topic), clock.monotonicMs(), clock.nowMs()]
+    const add = (one: ConsumedRecord) => {
+      // A short partition is loaded first, so the order of arrival does not tell a record's age.
+      const ageMs = isLive ? 0 : Math.max(0, wallMs - one.timestampMs)
+      return records.add(textOf(ownKeyOf(this.#keys, one.key!, one.headers)), one, nowMs - ageMs)
+    }
     let addedBytes = 0
     for (const one of fetched) {
       if (one.key === null) continue

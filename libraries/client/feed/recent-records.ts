@@ -1,10 +1,11 @@
 /**
  * The records that a feed keeps, and the places of its followers among them.
  *
- * Invariant: records are dropped in the order of their arrival. So if a record is kept, all the
- * later ones of its partition that have arrived are kept too.
+ * Invariant: a partition's records are dropped in the order of their offsets. So if a record is
+ * kept, all the later ones of its partition that have arrived are kept too.
  */
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
+import { Heap } from '../../../base/heap.ts'
 import { BoundedQueue } from '../../../base/queue.ts'
 import type { ConsumedRecord } from '../fetched-batches.ts'
 
@@ -22,8 +23,12 @@ export interface Kept {
   readonly value: string | null
   readonly headers: readonly (readonly [string, string | null])[]
   readonly sizeBytes: number
-  readonly arrivedMs: number
-  /** The key's next record. */
+  /** The monotonic time from which the record's age is counted. */
+  readonly sinceMs: number
+  /** Counts the arrivals, to order records of equal age. */
+  readonly sequence: number
+  /** The neighbors among the records of the key, in the order of their arrival. */
+  previous: Kept | undefined
   next: Kept | undefined
 }
 
@@ -39,13 +44,20 @@ interface Chain {
   readonly id: string
   first: Kept | undefined
   last: Kept | undefined
+  /** How many of its records are in another partition than the previous one. */
+  moves: number
   followers: Set<Follower> | undefined
 }
+
+type Partition = BoundedQueue<Kept>
 
 export class RecentRecords {
   readonly #bytesMax: number
   readonly #chains = new Map<string, Chain>()
-  readonly #all = new BoundedQueue<Kept>(Number.MAX_SAFE_INTEGER)
+  readonly #partitions: Partition[] = []
+  /** The partitions that have records, by the age of their first one. */
+  readonly #byAge = new Heap<Partition>((a, b) => isOlder(a.peek()!, b.peek()!))
+  #sequence = 0
   #sizeBytes = 0
 
   constructor(bytesMax: number) {
@@ -53,7 +65,7 @@ export class RecentRecords {
   }
 
   /** Drops as many old records as the new one needs space, and returns its size. */
-  add(id: string, record: ConsumedRecord, arrivedMs: number): number {
+  add(id: string, record: ConsumedRecord, sinceMs: number): number {
     const { partition, offset, timestampMs } = record
     const value = record.value && textOf(record.value)
     const headers =
@@ -63,11 +75,8 @@ export class RecentRecords {
     let sizeBytes = RECORD_BYTES + id.length + (value?.length ?? 0)
     for (const [name, text] of headers)
       sizeBytes += HEADER_BYTES + name.length + (text?.length ?? 0)
-    this.#sizeBytes += sizeBytes
-    while (this.#sizeBytes > this.#bytesMax && this.#all.length > 0) this.#dropOldest()
     const chain = this.#chainOf(id)
-    const next = undefined
-    const kept = {
+    const kept: Kept = {
       chain,
       partition,
       offset,
@@ -75,10 +84,16 @@ export class RecentRecords {
       value,
       headers,
       sizeBytes,
-      arrivedMs,
-      next,
+      sinceMs,
+      sequence: this.#sequence++,
+      previous: chain.last,
+      next: undefined,
     }
-    this.#all.push(kept)
+    this.#partitions[partition] ??= new BoundedQueue(Number.MAX_SAFE_INTEGER)
+    const queue = this.#partitions[partition]
+    queue.push(kept)
+    if (queue.length === 1) this.#byAge.push(queue)
+    chain.moves += movesOf(chain.last, kept)
     if (chain.last === undefined) chain.first = kept
     else chain.last.next = kept
     chain.last = kept
@@ -86,16 +101,17 @@ export class RecentRecords {
       follower.next ??= kept
       follower.wake()
     }
+    this.#sizeBytes += sizeBytes
+    while (this.#sizeBytes > Math.max(this.#bytesMax, sizeBytes)) this.#dropOldest()
     return sizeBytes
   }
 
-  dropBefore(arrivedMs: number): void {
-    while ((this.#all.peek()?.arrivedMs ?? Infinity) < arrivedMs) this.#dropOldest()
+  dropBefore(sinceMs: number): void {
+    while ((this.#byAge.peek()?.peek()?.sinceMs ?? Infinity) < sinceMs) this.#dropOldest()
   }
 
-  /** Yields the records of a key in the order of their arrival. */
-  *of(id: string): Generator<Kept, void> {
-    for (let kept = this.#chains.get(id)?.first; kept !== undefined; kept = kept.next) yield kept
+  of(id: string): Readonly<Chain> | undefined {
+    return this.#chains.get(id)
   }
 
   /** Keeps the follower's `next` up to date, until the returned function is called. */
@@ -126,13 +142,19 @@ export class RecentRecords {
   }
 
   #dropOldest(): void {
-    const kept = this.#all.shift()!
-    const { chain } = kept
+    const queue = this.#byAge.pop()!
+    const kept = queue.shift()!
+    if (queue.length > 0) this.#byAge.push(queue)
+    const { chain, previous, next } = kept
     this.#sizeBytes -= kept.sizeBytes
-    chain.first = kept.next
-    if (kept.next === undefined) chain.last = undefined
-    // A follower that is stuck at this record must not hold the later ones in memory.
-    kept.next = undefined
+    // Only a key that was loaded from two partitions has a previous record, and no follower.
+    if (previous === undefined) chain.first = next
+    else previous.next = next
+    if (next === undefined) chain.last = previous
+    else next.previous = previous
+    chain.moves += movesOf(previous, next) - movesOf(previous, kept) - movesOf(kept, next)
+    // A follower that is stuck at this record must not hold the others in memory.
+    kept.previous = kept.next = undefined
     for (const follower of chain.followers ?? []) if (follower.next === kept) follower.next = 'lost'
     this.#forgetIfUnused(chain)
   }
@@ -143,7 +165,15 @@ export class RecentRecords {
 }
 
 function newChain(id: string): Chain {
-  return { id, first: undefined, last: undefined, followers: undefined }
+  return { id, first: undefined, last: undefined, moves: 0, followers: undefined }
+}
+
+function isOlder(a: Kept, b: Kept): boolean {
+  return (a.sinceMs - b.sinceMs || a.sequence - b.sequence) < 0
+}
+
+function movesOf(from: Kept | undefined, to: Kept | undefined): number {
+  return from && to && from.partition !== to.partition ? 1 : 0
 }
 
 /** Returns the record as it was fetched, but without its key. */
