@@ -5,7 +5,7 @@ import { assertCovered, seeds, shortOrLong } from '../../base/testing/test-run.t
 import type { UserError } from '../../libraries/client/client.ts'
 import { compacted } from './testing/current-state.ts'
 import { take } from './testing/feeds.ts'
-import { eventually, fixture, range, sleep, stage } from './testing/fixture.ts'
+import { eventually, type Fixture, fixture, range, sleep, stage } from './testing/fixture.ts'
 import { CLIENT_TEST_SETTINGS } from './testing/settings.ts'
 import { type SimulatedCluster, startSimulatedCluster } from './testing/simulated-cluster.ts'
 
@@ -115,6 +115,28 @@ describe('odradek/client: feeds', () => {
     await assert.rejects(aborted, /enough/)
     cluster.setPaused('late', false)
     assert.equal((await rest)[0]!.value, 2)
+  })
+
+  it('is not delayed by a frozen node that leads none of its partitions', async () => {
+    await using cluster = await startSimulatedCluster(3, CLIENT_TEST_SETTINGS)
+    await using stack = new AsyncDisposableStack()
+    const leaderOf = async ({ client, numbers }: Fixture) =>
+      (await client.admin.describeTopic(numbers.name)).partitions[0]!.leader
+    // A client asks the first node for metadata.
+    let f: Fixture
+    do f = stack.use(await fixture(cluster.bootstrap, 1))
+    while ((await leaderOf(f)) === 1)
+    const follower = (await f.client.feed(f.numbers)).follow('k')
+    cluster.nodes[0]!.pause()
+    for (const value of range(0, 70)) {
+      await f.client.send(f.numbers, { key: 'k', value })
+      const sentMs = stage.clock.monotonicMs()
+      await follower.next()
+      const delayMs = stage.clock.monotonicMs() - sentMs
+      assert.ok(delayMs < 100, `${delayMs} ms`)
+      await sleep(100)
+    }
+    cluster.nodes[0]!.resume()
   })
 
   it('continues a long key as cheaply as a short one', async () => {

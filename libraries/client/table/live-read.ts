@@ -87,7 +87,8 @@ export abstract class LiveRead<L extends Load> {
     }
     this.current()
     this.#onApplied()
-    Promise.all([this.#follow(), this.#expireRegularly()]).catch((error) => this.#fail(error))
+    const loops = [this.#follow(), this.#expireRegularly(), this.#refreshRegularly()]
+    Promise.all(loops).catch((error) => this.#fail(error))
     return this
   }
 
@@ -175,17 +176,20 @@ export abstract class LiveRead<L extends Load> {
   }
 
   async #follow(): Promise<void> {
-    const { clock } = this.cluster
-    let refreshedMs = clock.monotonicMs()
     const step = async () => {
       if (this.load!.isBroken()) return this.#replace(await this.loadAll())
       await this.load!.reader.poll()
       this.#onApplied()
-      if (clock.monotonicMs() - refreshedMs < PARTITIONS_EVERY_MS) return
-      await this.cluster.refresh(this.#name)
-      refreshedMs = clock.monotonicMs()
     }
     while (this.isOpen) await this.retried(step)
+  }
+
+  /** Finds added partitions. The node that is asked may be slow, so no poll waits for this. */
+  async #refreshRegularly(): Promise<void> {
+    while (this.isOpen) {
+      await this.cluster.pause(PARTITIONS_EVERY_MS)
+      await this.retried(() => this.cluster.refresh(this.#name))
+    }
   }
 
   async #expireRegularly(): Promise<void> {
