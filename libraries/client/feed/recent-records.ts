@@ -10,7 +10,7 @@ import { BoundedQueue } from '../../../base/queue.ts'
 import type { ConsumedRecord } from '../fetched-batches.ts'
 
 /** The heap that a record takes beyond its bytes, if no other record has its key. */
-const RECORD_BYTES = 320
+const RECORD_BYTES = 360
 const HEADER_BYTES = 120
 const NO_HEADERS: Kept['headers'] = []
 
