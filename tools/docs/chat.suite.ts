@@ -42,6 +42,8 @@ describe(PAGE, function () {
   /** The streams that the load balancer has passed on. */
   const streams: { replica: number; path: string; after: unknown }[] = []
   let [cwd, base, ports, replica] = ['', '', [] as number[], 0]
+  /** Whether the load balancer replaces each position with one that no feed has. */
+  let isForgetful = false
   let cluster: ServerGroup
   let client: Client
   let page: Page
@@ -62,6 +64,7 @@ describe(PAGE, function () {
       const { method, url: path, headers } = incoming
       if (headers.accept === 'text/event-stream')
         streams.push({ replica, path: path!, after: headers['last-event-id'] })
+      if (isForgetful && headers['last-event-id']) headers['last-event-id'] = 'abcdefgh.0.1'
       const target = { host: '127.0.0.1', port: ports[replica], agent: false }
       const passed = request({ ...target, method, path, headers }, (response) => {
         outgoing.writeHead(response.statusCode!, response.headers).flushHeaders()
@@ -98,6 +101,7 @@ describe(PAGE, function () {
   })
   after(() => stack.disposeAsync())
   afterEach(() => {
+    isForgetful = false
     for (const one of [...servers, ...workers]) assert.ok(one.isRunning, one.stderr)
   })
 
@@ -168,6 +172,27 @@ describe(PAGE, function () {
     await startServer(0)
   })
 
+  it('goes on streaming after a deployment, also from a position that is gone', async () => {
+    await ask()
+    await sees('Why? 3.')
+    ;[replica, isForgetful] = [1, true]
+    await servers[0]!.interrupt()
+    const runs = await runsUntil('completed')
+    await startServer(0)
+    assertStreamed(runs)
+  })
+
+  it('shows no token after a gap', async () => {
+    const token = (at: number, text: string) => JSON.stringify({ run: 'r', at, text })
+    const events = [token(0, 'a'), token(1, 'b'), token(3, 'd')].map((one) => `data: ${one}\n\n`)
+    const body = `${events.join('')}event: end\ndata: {"status":"cancelled"}\n\n`
+    const response = { contentType: 'text/event-stream', body }
+    await page.route('**/answers/*', (route) => route.fulfill(response), { times: 1 })
+    await ask()
+    await page.locator('#state', { hasText: 'cancelled' }).waitFor()
+    assert.equal(await page.locator('#answer').textContent(), 'ab')
+  })
+
   it('starts the answer again when its worker is killed', async () => {
     await ask()
     await sees('Why? 3.')
@@ -192,14 +217,8 @@ describe(PAGE, function () {
     })
   }
 
-  it('ends the stream of an unknown answer, and of a position that is gone', async () => {
-    const get = async (path: string) => {
-      const headers = { 'last-event-id': 'abcdefgh.0.1' }
-      return (await fetch(`${base}${path}`, { headers })).text()
-    }
-    assert.equal(await get('/answers/none'), 'event: end\ndata: {"status":"unknown"}\n\n')
-    const path = await (await fetch(`${base}/answers`, { method: 'POST', body: 'Why?' })).text()
-    const outcome = JSON.stringify({ status: 'completed', result: TOKENS.join('') })
-    assert.equal(await get(path), `event: end\ndata: ${outcome}\n\n`)
+  it('ends the stream of an unknown answer', async () => {
+    const text = await (await fetch(`${base}/answers/none`)).text()
+    assert.equal(text, 'event: end\ndata: {"status":"unknown"}\n\n')
   })
 })
