@@ -134,7 +134,7 @@ describe('odradek/client: feeds', () => {
       await follower.next()
       const delayMs = stage.clock.monotonicMs() - sentMs
       assert.ok(delayMs < 100, `${delayMs} ms`)
-      await sleep(100)
+      await sleep(100) // The test spans one of the regular metadata requests.
     }
     cluster.nodes[0]!.resume()
   })
