@@ -81,6 +81,25 @@ describe('a lookup at the first start', () => {
       assert.deepEqual(await pricesOf(site, 5), [5, 5, 6, -1, 7])
     }))
 
+  it('does not backdate a row after a deletion that the lookups have passed', () =>
+    Site.play('returned', async (site) => {
+      await create(site)
+      await write(site, 'catalog', ['tea'], 5, 9)
+      await write(site, 'catalog', ['tea'], null, 8)
+      await write(site, 'sales', ['tea'], 1, 7)
+      await site.start('a', pricer('directly', true))
+      assert.deepEqual(await pricesOf(site, 1), [-1])
+      await site.stop('a')
+      await write(site, 'sales', ['tea', 'new'], 1, 2)
+      await write(site, 'catalog', ['tea', 'new'], 7, 1)
+      await site.start('b', pricer('directly', true))
+      assert.deepEqual((await site.read('priced', 3)).map(String).sort(), [
+        'new,7',
+        'tea,-1',
+        'tea,-1',
+      ])
+    }))
+
   it('still stops after a restart in the middle of the backlog', () =>
     Site.play('restarted', async (site) => {
       await create(site)
@@ -96,4 +115,31 @@ describe('a lookup at the first start', () => {
       await site.start('c', pricer('directly', true))
       assert.deepEqual(await pricesOf(site, 51), Array(51).fill(5))
     }))
+})
+
+describe('a lookup that misses', () => {
+  const time = (_value: unknown, _key: unknown, one: { timestampMs: number }) => one.timestampMs
+  for (const [name, options] of Object.entries({ 'no time': {}, time: { time } })) {
+    it(`takes the first row of the next second, in a derived table with ${name}`, () =>
+      Site.play('first row', async (site) => {
+        await create(site)
+        const atMs = Math.floor(site.client.clock.nowMs()) - HOUR_MS
+        const rows = [0, 1, 5, 6, null, 7].map((value, at) => {
+          return { key: 'tea', value, timestampMs: atMs + 100 * (at + 1) }
+        })
+        await site.write('catalog', rows)
+        await site.write('sales', [{ key: 'tea', value: 1, timestampMs: atMs }])
+        const program = app('pricer', (t) => {
+          const priced = t
+            .table('rows', numbers('catalog'), options)
+            .filter('not-free', Boolean)
+            .map('dear', (price) => (price > 1 ? price : null))
+          t.stream(numbers('sales'))
+            .leftLookup(priced, (_, row) => row ?? -1)
+            .to(numbers('priced'))
+        })
+        await site.start('a', () => program)
+        assert.deepEqual(await pricesOf(site, 1), [5])
+      }))
+  }
 })

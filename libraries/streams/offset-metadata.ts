@@ -23,15 +23,10 @@ export function metadataOf(transactionalId: string, progress: Progress): string 
   const { toOffset = -1, last, hasNoTie } = processed ?? {}
   const { loggedAs, gap, followers, samples, reports, ahead, isPinned, keyDefaults } = progress
   const tie = hasNoTie ? undefined : last?.tie
-  const ofStores = {
-    loggedAs,
-    isPinned,
-    keyDefaults,
-    isFirstBacklog,
-    hasOldTimestamps: progress.hasOldTimestamps,
-    ...migrationNotesOf(progress),
-  }
-  const json = JSON.stringify({ ...ofStores, gap, followers, samples, reports, ahead, tie, keys })
+  const { hasOldTimestamps } = progress
+  const ofStores = { loggedAs, isPinned, keyDefaults, isFirstBacklog, hasOldTimestamps }
+  const others = { gap, followers, samples, reports, ahead, tie, keys }
+  const json = JSON.stringify({ ...ofStores, ...migrationNotesOf(progress), ...others })
   const notes = json === '{}' ? -1 : wordOf(json)
   const sorted = [toOffset, last?.ms ?? -1, last?.offset ?? -1]
   const fields = [timeMs, reachedMs, ...sorted, delayMs, notes]

@@ -19,14 +19,11 @@ export async function committedPositions(
   app: Pick<Definition, 'name'>,
 ): Promise<GroupPosition[]> {
   const options = { requireStable: false, timeoutMs: cluster.options.timeoutMs }
-  const topics = await persist(
-    cluster,
-    cluster.clock.monotonicMs() + COORDINATOR_WAIT_MS,
-    async () => {
-      const connection = await new CoordinatorLink(cluster, app.name).connection()
-      return fetchCommitted(connection, app.name, null, options)
-    },
-  )
+  const untilMs = cluster.clock.monotonicMs() + COORDINATOR_WAIT_MS
+  const topics = await persist(cluster, untilMs, async () => {
+    const connection = await new CoordinatorLink(cluster, app.name).connection()
+    return fetchCommitted(connection, app.name, null, options)
+  })
   return topics.flatMap(({ name: topic, partitions }) => {
     const committed = partitions.filter(({ committedOffset }) => committedOffset >= 0)
     return committed.map(({ partitionIndex: partition, committedOffset: offset, metadata }) => {

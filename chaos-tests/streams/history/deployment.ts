@@ -279,7 +279,7 @@ export class Deployment {
     const { reference, version } = this
     const { features } = version
     if (features.has('billing')) {
-      const prices = reference.prices(version.isBackdated)
+      const prices = reference.prices()
       const billed = (await this.#read('billed')).map(([, value]) => value as [number, number])
       for (const [id, price] of billed) assert.equal(price, prices.get(id) ?? price, `order ${id}`)
       assert.equal(new Set(this.#notified).size, this.#notified.length, 'a call was repeated')

@@ -53,14 +53,12 @@ export class Reference {
   }
 
   /** Returns the price of each order by its ID, or undefined if any price is allowed. */
-  prices(isBackdated = false): Map<number, number | undefined> {
+  prices(): Map<number, number | undefined> {
     const priceOf = ({ key, timestampMs: atMs }: Entry) => {
       if (this.doubtful.some(({ fromMs, toMs }) => fromMs <= atMs && atMs < toMs)) return undefined
       const rows = this.of('prices').filter((row) => row.key === key)
       const soon = rows.filter(({ timestampMs: ms }) => atMs < ms && ms <= atMs + WAIT_MS)
       const current = rows.findLast(({ timestampMs }) => timestampMs <= atMs)
-      // A table forgets its tombstones, so the row after one can count as the oldest of its key.
-      if (isBackdated && current?.value === null) return undefined
       return current?.value ?? soon.find(({ value }) => value !== null)?.value ?? NO_PRICE
     }
     return new Map(this.#kept('orders').map((order) => [order.value!, priceOf(order)]))

@@ -249,9 +249,6 @@ export interface Keeper {
 
 export type DropReason = 'null_key' | 'null_value' | 'late' | 'skipped' | 'unmatched'
 
-/** Returns the value of a row as of `aheadMs` after the current step, or undefined. */
-export type FindRow = (key: unknown, aheadMs: number) => unknown
-
 export interface TaskContext {
   /** The number of the input partition that this task processes. */
   readonly partition: number
@@ -278,15 +275,15 @@ export interface TaskContext {
   /** Returns the encoded value of the current record, if the step began with an input record. */
   valueBytes(): Buffer | null | undefined
   /** Returns the function with which a lookup finds its record's row, or waits for it. */
-  finder(find: FindRow, waitMs: number | undefined): (key: unknown, timestampMs: EventMs) => unknown
+  finder(waitMs: number | undefined): (key: unknown, timestampMs: EventMs) => unknown
   global(store: Store): CommittedStore
   load(store: Store): LoadedStore
   /** Registers an operator's state. Called once, while the operator opens. */
   keep(node: Node, keeper: Keeper): void
-  /** Returns a table's row as of the current step, or as of `aheadMs` later if that is known. */
-  rowOf(table: Node, key: unknown, aheadMs?: number): Row
-  /** Set if a table must report each row before it changes, with the timestamp of the change. */
-  readonly beforeChange: ((key: unknown, row: Row, timestampMs: EventMs) => void) | undefined
+  /** Returns a table's row as of the current step. */
+  rowOf(table: Node, key: unknown): Row
+  /** Set if a table must report each row before it changes, with the new timestamp and value. */
+  readonly beforeChange: ((key: unknown, row: Row, ms: EventMs, next: unknown) => void) | undefined
   /** If the current step is dead-lettered, runs these as steps until one of them succeeds. */
   ifFailed(...recoveries: (() => void)[]): void
   /** Counts a record that an operator drops. */

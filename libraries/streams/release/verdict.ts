@@ -174,8 +174,8 @@ function droppedTombstones({ compacted = [] }: Facts, app: Definition): Reason[]
   return copies.map(([from, to]) => {
     const text =
       `t.stream or a lookup drops the tombstones of the compacted topic ${from}, so a deleted ` +
-      `row would stay in ${to}. Read it with t.table, use join or joinBy in place of a lookup, ` +
-      'and write the updates(), which pass a deletion on as a null value'
+      `row would stay in ${to}. Read it with t.table, apply filter, map, join or joinBy to ` +
+      'the table, and then write its updates(), which pass a deletion on as a null value'
     return { text, doubt: [to, 'tombstones'] }
   })
 }

@@ -36,7 +36,7 @@ const WAIT_MS = 50
 /** Fewer changes at a time are garbage sooner, which makes them cheaper to collect. */
 const CHANGES_MAX = 1024
 /** Kafka's default `delete.retention.ms`, and the part of it that leaves time to catch up. */
-const TOMBSTONE_MS = 86_400_000
+export const TOMBSTONE_MS = 86_400_000
 const USABLE_FRACTION = 23 / 24
 
 /**

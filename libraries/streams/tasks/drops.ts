@@ -25,7 +25,7 @@ export class Drops {
   readonly #app: string
   readonly #clock: Clock
   readonly #log: Log
-  readonly #counts = new Map<string, DropCount>()
+  readonly #counts = new Map<string, Partial<Record<DropReason, DropCount>>>()
   #timer: Timer | undefined
 
   constructor(app: string, clock: Clock, log: Log) {
@@ -35,13 +35,13 @@ export class Drops {
   }
 
   get counts(): Iterable<DropCount> {
-    return this.#counts.values()
+    return this.#counts.values().flatMap(Object.values<DropCount>)
   }
 
   add(operator: string, reason: DropReason): void {
-    const create = () => ({ operator, reason, count: 0, loggedCount: 0 })
-    const entry = this.#counts.getOrInsertComputed(`${operator} ${reason}`, create)
-    if (++entry.count === 1) this.#write(entry)
+    const counts = this.#counts.get(operator) ?? this.#counts.getOrInsert(operator, {})
+    counts[reason] ??= { operator, reason, count: 0, loggedCount: 0 }
+    if (++counts[reason].count === 1) this.#write(counts[reason])
     else this.#timer ??= this.#clock.after(LOG_EVERY_MS, () => this.#writeAll())
   }
 
@@ -52,7 +52,7 @@ export class Drops {
 
   #writeAll(): void {
     this.#timer = undefined
-    for (const entry of this.#counts.values()) this.#write(entry)
+    for (const entry of this.counts) this.#write(entry)
   }
 
   #write(entry: DropCount): void {

@@ -8,12 +8,13 @@ import { durationText } from '../../../base/units.ts'
 import { conflict } from '../../client/admin/stream-apps.ts'
 import { memoized, tablesOf, upstreamOf } from '../graph/dataflow.ts'
 import type { Definition } from '../graph/definition.ts'
-import type { LoadedStore, Node, Row } from '../graph/graph.ts'
+import type { Node } from '../graph/graph.ts'
 import type { Position } from '../partition.ts'
 import type { CommittedStore, StoreSource } from '../state/committed-store.ts'
 import { keyTextOf } from '../stores/store-cache.ts'
 import { JUMP_MS } from '../time/partition-clock.ts'
 import type { EventMs } from '../time/stamp.ts'
+import type { Host, Operators } from './task-operators.ts'
 
 const NO_VALUE = Buffer.alloc(0)
 /** The prefixes of the keys in `LoadedStore.lastKeys`. */
@@ -52,15 +53,11 @@ export function lastKeysSourceOf({ name, changelog, rewrite }: StoreSource): Sto
 export class FirstBacklog {
   readonly #lastKeys = new Map<Node, CommittedStore>()
   readonly #sourcesOf = memoized(undeclaredBefore)
-  readonly #rowOf: (table: Node, key: unknown) => Row
+  readonly #operators: Operators
 
-  constructor(
-    stores: readonly Node[],
-    loaded: ReadonlyMap<string, LoadedStore>,
-    rowOf: (table: Node, key: unknown) => Row,
-  ) {
-    this.#rowOf = rowOf
-    for (const table of stores) {
+  constructor({ plan, loaded }: Host, operators: Operators) {
+    this.#operators = operators
+    for (const table of plan.part.stores) {
       const { lastKeys } = loaded.get(table.store!.name)!
       if (lastKeys !== undefined) this.#lastKeys.set(table, lastKeys)
     }
@@ -87,7 +84,7 @@ export class FirstBacklog {
       const last = keys?.get(ROW + keyText)
       // A topic that has a tombstone of the key is its history, in which it lacked a row at times.
       if (!isNewer(last) || keys!.get(TOMBSTONE + keyText) !== undefined) continue
-      const row = this.#rowOf(table, key)
+      const row = this.#operators.rowOf(table, key)
       if (row.value !== undefined && !isNewer(row)) continue
       throw conflict(
         `a record looks up a key of table ${name} whose row is ` +

@@ -1,73 +1,86 @@
 /** Decides which row a lookup sees, and how long a record waits if its key has none. */
-import type { Clock } from '../../../base/clock.ts'
+import { textOf } from '../../../base/byte-text.ts'
+import { decodeText } from '../../client/topics/codec.ts'
+import { isGlobal } from '../flow/joins/lookup.ts'
 import { originOf } from '../graph/dataflow.ts'
-import type { FindRow, Node } from '../graph/graph.ts'
+import type { Node } from '../graph/graph.ts'
+import { unreadable } from '../record-error.ts'
 import { JUMP_MS } from '../time/partition-clock.ts'
 import type { EventMs } from '../time/stamp.ts'
-import type { WallClock } from '../time/wall-clock.ts'
-import type { FirstBacklog } from './first-backlog.ts'
 import type { Input } from './input.ts'
-import type { Steps } from './steps.ts'
+import { rowIn } from './rows-ahead.ts'
+import type { Host, Operators, OperatorsDeps } from './task-operators.ts'
 
 /** Thrown by a lookup that has found no row yet, to undo the record and try it again later. */
 export const ROW_MISSING = Symbol('row missing')
 const LOOK_AHEAD_MS = 1000
 
-export interface LookupDeps {
-  readonly clock: Clock
-  readonly wallClock: WallClock
-  readonly inputs: readonly Input[]
-  readonly steps: Steps
-  readonly firstBacklog: FirstBacklog
-  fail(error: Error): void
-}
+type LookupDeps = Host & OperatorsDeps
 
 /** See `TaskContext.finder`. Without `waitMs`, a miss looks ahead. */
-export function finderOf(deps: LookupDeps, lookup: Node, find: FindRow, waitMs?: number) {
+export function finderOf(deps: LookupDeps, operators: Operators, lookup: Node, waitMs?: number) {
   const { clock, inputs, steps } = deps
   const table = lookup.lookedUp!
+  const origin = originOf(table)
   const gaps = inputs.flatMap(({ gap, plan }) => (plan.lookups.includes(lookup) ? gap! : []))
-  const source = inputs.find(({ nodes }) => nodes[0] === originOf(table))
-  return (key: unknown, timestampMs: EventMs): unknown => {
+  const source = inputs.find(({ nodes, rowsAhead }) => nodes[0] === origin && rowsAhead)
+  const rowAhead = (key: unknown, leadMs: number): unknown => {
     const { ms } = steps.moment
+    // The table may have processed the next rows already, as in an earlier lane.
+    const { value } = operators.rowOf(table, key, leadMs, LOOK_AHEAD_MS)
+    if (value !== undefined) return value
+    const fetched = source!.rowsAhead!.find(table, key, ms + LOOK_AHEAD_MS)
+    if (table === origin || !source!.plan.isUnordered) return fetched
+    // A table with `time` is read ahead, and its rows wait before their `filter` or `map`.
+    const row = operators.rowOf(origin, key, 0, LOOK_AHEAD_MS, table)
+    const isNext = ms <= row.timestampMs && row.timestampMs <= ms + LOOK_AHEAD_MS
+    return isNext ? rowIn(table, key, row.value) : undefined
+  }
+  return (key: unknown, timestampMs: EventMs): unknown => {
+    const { input, moment } = steps
+    const { ms } = moment
     for (const gap of gaps) if (gap.affects(ms)) deps.fail(gap.error(clock.nowMs()))
     // The place of a future record is at most the present, but rows can be as far ahead as it.
     const isFuture = timestampMs > ms + JUMP_MS && ms >= clock.nowMs() - JUMP_MS
     const leadMs = isFuture ? timestampMs - ms : 0
-    let row = find(key, leadMs)
-    if (row === undefined && waitMs) row = find(key, leadMs + waitMs)
-    if (row === undefined && waitMs) awaitRow(deps, waitMs)
-    if (row === undefined && waitMs === undefined && source?.rowsAhead !== undefined) {
-      // The table may have processed the row already, as in an earlier lane.
-      const ahead = () =>
-        find(key, LOOK_AHEAD_MS) ?? source.rowsAhead!.find(table, key, ms + LOOK_AHEAD_MS)
-      row = rowAhead(deps, source, ahead)
-    }
-    if (row === undefined) deps.firstBacklog.checkMiss(table, key, timestampMs)
-    return row
+    const looksAhead = waitMs === undefined && source && input && input !== source
+    let row: unknown
+    if (looksAhead) row = rowAhead(key, leadMs)
+    else if (isGlobal(table)) row = globalRow(deps, table, key)
+    else row = operators.rowOf(table, key, leadMs, waitMs).value
+    if (row !== undefined) return row
+    if (waitMs) awaitRow(deps, waitMs)
+    else if (looksAhead && source.rowsAhead!.needsMore)
+      hold(deps, source, rowAhead.bind(null, key, leadMs))
+    return operators.firstBacklog.checkMiss(table, key, timestampMs)
+  }
+}
+
+function globalRow({ global }: LookupDeps, { store }: Node, key: unknown): unknown {
+  const kept = global(store!).get(textOf(store!.key.encode(key)))
+  try {
+    return kept === undefined ? undefined : decodeText(store!.value, kept.value)
+  } catch (error) {
+    // The rows of a global table are not decoded when they are read, so the lookup fails instead.
+    throw unreadable(`row that it looks up in ${store!.changelog}`, store!.value.name, error)
   }
 }
 
 /** Holds the current record in its turn until the table has the row, or would have had it. */
-function rowAhead({ clock, wallClock, steps }: LookupDeps, source: Input, find: () => unknown) {
-  const { input, moment } = steps
-  if (input === undefined || input === source) return undefined
-  const row = find()
-  if (row !== undefined || !source.rowsAhead!.needsMore) return row
+function hold({ clock, wallClock, steps }: LookupDeps, source: Input, find: () => unknown): void {
+  const input = steps.input!
   const writtenMs = wallClock.nowMs() - (clock.nowMs() - input.record.writtenMs)
-  const dueMs = Math.max(Math.min(input.arrivedMs, writtenMs) + LOOK_AHEAD_MS, moment.seenMs)
+  const dueMs = Math.max(Math.min(input.arrivedMs, writtenMs) + LOOK_AHEAD_MS, steps.moment.seenMs)
   const mayCome = () => source.rowsAhead!.needsMore && source.fetches.atEndMs < dueMs
-  if (!mayCome()) return undefined
+  if (!mayCome()) return
   input.awaitRow(input.waitMs)
   input.isHeld = () => find() === undefined && mayCome()
   throw ROW_MISSING
 }
 
 /** Lets the other inputs go ahead of the current record, unless it has already waited this long. */
-function awaitRow(
-  { clock, wallClock, inputs, steps: { input } }: LookupDeps,
-  waitMs: number,
-): void {
+function awaitRow({ clock, wallClock, inputs, steps }: LookupDeps, waitMs: number): void {
+  const { input } = steps
   if (input === undefined) return
   const others = inputs.filter((other) => other !== input && !other.isCaughtUp)
   const heldMs = Math.max(

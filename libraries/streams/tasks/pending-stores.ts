@@ -5,7 +5,8 @@
 
 import type { Codec } from '../../client/topics/codec.ts'
 import { IndexedStore } from '../flow/indexed-store.ts'
-import type { LoadedStore, Row } from '../graph/graph.ts'
+import type { LoadedStore, Node, Row } from '../graph/graph.ts'
+import { TOMBSTONE_MS } from '../state/changelog.ts'
 import { indexPrefix, TIME_BYTES, timeAt, UINT32_BYTES, uint32At } from '../state/layout.ts'
 import { SortedKeys } from '../state/sorted-keys.ts'
 import { KeyIndex } from '../stores/key-index.ts'
@@ -16,6 +17,7 @@ import type { UndoLog } from '../stores/undo.ts'
 import {
   after,
   END,
+  type EventMs,
   isBefore,
   LAST_TIE,
   Moment,
@@ -24,6 +26,10 @@ import {
   stampText,
   type WallMs,
 } from '../time/stamp.ts'
+import { rowIn } from './rows-ahead.ts'
+
+/** Precedes the key under which a deletion is noted. */
+const DELETED = '\xff\0deleted'
 
 const stampAt = (text: string, at: number): Stamp => {
   return { ms: timeAt(text, at), tie: text.slice(at + TIME_BYTES) }
@@ -104,8 +110,9 @@ export class History extends PendingStore {
    * Records a change. It takes effect at `stamp`, but not before the key's earlier changes. Returns
    * the millisecond in which it does.
    */
-  add(stamp: Stamp, seenMs: WallMs, key: unknown, { value, timestampMs }: Row): ProgressMs {
-    const prefix = indexPrefix(keyTextOf(this.#key, key))
+  add(stamp: Stamp, seenMs: WallMs, key: unknown, row: Row, mark = ''): ProgressMs {
+    const { value, timestampMs } = row
+    const prefix = indexPrefix(mark + keyTextOf(this.#key, key))
     const last = this.index.keys.before(prefix + LAST_TIE)
     const ms = Math.max(stamp.ms, last?.startsWith(prefix) ? timeAt(last, prefix.length) : -1)
     const own = prefix + stampText({ ms, tie: stamp.tie })
@@ -115,16 +122,28 @@ export class History extends PendingStore {
     return ms
   }
 
-  has(key: unknown): boolean {
-    const prefix = indexPrefix(keyTextOf(this.#key, key))
+  /** Remembers a deletion for as long as a topic does, because its key has to be erased too. */
+  addDeletion(timestampMs: EventMs, seenMs: WallMs, key: unknown): void {
+    const stamp = { ms: timestampMs + TOMBSTONE_MS, tie: '' }
+    this.add(stamp, seenMs + TOMBSTONE_MS, key, { value: undefined, timestampMs }, DELETED)
+  }
+
+  hasDeletion(key: unknown): boolean {
+    const prefix = indexPrefix(DELETED + keyTextOf(this.#key, key))
     return this.index.keys.before(prefix + LAST_TIE)?.startsWith(prefix) === true
   }
 
-  /** Returns the row as of a stamp, or undefined if it has not changed since. */
-  find(key: unknown, stamp: Stamp): Row | undefined {
+  /** Works like `Operators.rowOf`, but returns undefined for the current row. */
+  find(key: unknown, stamp: Stamp, waitMs: number, derived?: Node): Row | undefined {
     const prefix = indexPrefix(keyTextOf(this.#key, key))
-    const [found] = this.index.keys.between(`${prefix}${stampText(stamp)}\0`, prefix + LAST_TIE, 1)
-    return found === undefined ? undefined : this.read(found)
+    const until = { ms: stamp.ms + waitMs, tie: stamp.tie }
+    for (let found: string | undefined = prefix + stampText(stamp); ;) {
+      ;[found] = this.index.keys.between(`${found}\0`, prefix + LAST_TIE, 1)
+      if (found === undefined) return undefined
+      const row = this.read(found)
+      if (isBefore(until, stampAt(found, prefix.length))) return row
+      if (rowIn(derived, key, row.value) !== undefined) return row
+    }
   }
 
   /** Forgets all changes of a history that has no changelog. */

@@ -11,6 +11,7 @@ import type { InputPlan } from './plan.ts'
 import type { RecordQueue } from './record-queue.ts'
 
 const QUEUED_BYTES_MAX = 4 * 1024 * 1024
+const NO_ROWS: readonly Row[] = []
 
 interface Row {
   readonly offset: number
@@ -18,15 +19,23 @@ interface Row {
   readonly value: unknown
 }
 
-const rowIn = (table: Node, key: unknown, value: unknown): unknown =>
-  table.derive ? table.derive(rowIn(table.inputs[0]!.node, key, value), key) : value
+/** Returns what a row of a topic's table becomes in the `filter` or `map` that ends in `table`. */
+export function rowIn(table: Node | undefined, key: unknown, value: unknown): unknown {
+  if (table?.derive === undefined) return value
+  try {
+    return table.derive(rowIn(table.inputs[0]!.node, key, value), key) ?? undefined
+  } catch {
+    // The row fails in its own turn, which the record that looks for it must not be blamed for.
+    return undefined
+  }
+}
 
 export class RowsAhead {
   readonly #plan: InputPlan
   readonly #queue: RecordQueue
   readonly #record: InputRecord
   readonly #rows = new Map<string, Row[]>()
-  #last: Row | undefined
+  #last: Row = { offset: -1, timestampMs: -1, value: null }
   /** Whether the last `find` has run out of fetched records. */
   #isShort = false
   /** The rows that have taken effect are forgotten when the table passes this offset. */
@@ -43,29 +52,27 @@ export class RowsAhead {
     return this.#isShort && this.#queue.sizeBytes < QUEUED_BYTES_MAX
   }
 
-  /** Returns what a key's first unprocessed row is in `table`, unless it is after `untilMs`. */
+  /** Returns the first row that a key's unprocessed records give `table` until `untilMs`. */
   find(table: Node, key: unknown, untilMs: EventMs): unknown {
     const { offset } = this.#queue
-    const isAhead = (row?: Row): row is Row => row !== undefined && row.offset >= offset
-    const isComplete = () => isAhead(this.#last) && this.#last.timestampMs > untilMs
+    if (offset > this.#pruneOffset && this.#rows.size > 0) this.#prune(offset)
     // A table with `time` has already processed all that it has fetched.
-    while (!this.#plan.isUnordered && !isComplete() && this.#readNext());
-    this.#isShort = !isComplete()
-    if (offset > this.#pruneOffset) {
-      for (const [text, rows] of this.#rows) {
-        if (isAhead(rows.at(-1))) this.#rows.set(text, rows.filter(isAhead))
-        else this.#rows.delete(text)
-      }
-      this.#pruneOffset = this.#last?.offset ?? offset
+    do this.#isShort = this.#last.offset < offset || this.#last.timestampMs <= untilMs
+    while (this.#isShort && !this.#plan.isUnordered && this.#readNext())
+    for (const row of this.#rows.get(keyTextOf(this.#plan.nodes[0]!.store!.key, key)) ?? NO_ROWS) {
+      if (row.offset >= offset && row.timestampMs > untilMs) break
+      const found = row.offset < offset ? undefined : rowIn(table, key, row.value)
+      if (found !== undefined) return found
     }
-    const row = this.#rows.size === 0 ? undefined : this.#rows.get(this.#textOf(key))?.find(isAhead)
-    if (row === undefined || row.timestampMs > untilMs) return undefined
-    try {
-      return rowIn(table, key, row.value)
-    } catch {
-      // The row fails in its own turn, which the record that looks for it must not be blamed for.
-      return undefined
+    return undefined
+  }
+
+  #prune(offset: number): void {
+    for (const [text, rows] of this.#rows) {
+      if (rows.at(-1)!.offset < offset) this.#rows.delete(text)
+      else while (rows[0]!.offset < offset) rows.shift()
     }
+    this.#pruneOffset = this.#last.offset
   }
 
   #readNext(): boolean {
@@ -74,18 +81,10 @@ export class RowsAhead {
     record.read(reader)
     if (reader === undefined) return false
     if (!record.findTime(-1)) return true
-    const { topic } = this.#plan.nodes[0]!.source!
-    const row = {
-      offset: reader.offset,
-      timestampMs: record.timestampMs,
-      value: record.value(topic),
-    }
-    if (row.value !== null) this.#rows.getOrInsert(this.#textOf(record.key(topic)), []).push(row)
-    this.#last = row
+    const { source, store } = this.#plan.nodes[0]!
+    const [key, value] = [record.key(source!.topic), record.value(source!.topic)]
+    this.#last = { offset: reader.offset, timestampMs: record.timestampMs, value }
+    if (value !== null) this.#rows.getOrInsert(keyTextOf(store!.key, key), []).push(this.#last)
     return true
-  }
-
-  #textOf(key: unknown): string {
-    return keyTextOf(this.#plan.nodes[0]!.store!.key, key)
   }
 }

@@ -67,9 +67,7 @@ export class Operators {
     this.#host = host
     this.#deps = deps
     const { part, stageOf } = host.plan
-    this.firstBacklog = new FirstBacklog(part.stores, host.loaded, (table, key) =>
-      this.#rowOf(table, key, 0),
-    )
+    this.firstBacklog = new FirstBacklog(host, this)
     for (const node of part.nodes) {
       if (node.pending === undefined) continue
       const Kind = node.pending.table === undefined ? Waiting : History
@@ -247,7 +245,6 @@ export class Operators {
     const isOrdered =
       written.length > 0 || flow.takers(node).some((one) => flow.needsOrder(one.node))
     const history = this.#histories.get(node)?.history
-    const { firstBacklog } = this
     const sentTo = new Set<string>()
     return {
       partition,
@@ -279,30 +276,35 @@ export class Operators {
       load: (store) => loaded.get(store.name)!,
       global,
       keep: (owner, keeper) => this.keepers.set(owner, keeper),
-      rowOf: (table, key, aheadMs = 0) => this.#rowOf(table, key, aheadMs),
+      rowOf: (table, key) => this.rowOf(table, key),
       beforeChange:
         history &&
-        ((key, row, timestampMs) => {
+        ((key, row, timestampMs, next) => {
           const { ms, tie, seenMs } = steps.moment
           if (!isUnordered(node)) history.add({ ms, tie }, seenMs, key, row)
           else {
+            const { isBackdated } = node.source!
+            const isFirst = isBackdated && row.value === undefined && !history.hasDeletion(key)
+            if (isBackdated && next === undefined) history.addDeletion(timestampMs, seenMs, key)
             // The history may have forgotten the previous change, but the row has its time.
-            const isFirst = node.source!.isBackdated && row.value === undefined && !history.has(key)
             const stamp = { ms: isFirst ? 0 : Math.max(timestampMs, row.timestampMs), tie }
             this.#changeMs = history.add(stamp, seenMs, key, row)
           }
         }),
       drop: (owner, reason) => steps.drop(owner, reason),
-      finder: (find, waitMs) =>
-        finderOf({ ...this.#deps, ...this.#host, firstBacklog }, node, find, waitMs),
+      finder: (waitMs) => finderOf({ ...this.#deps, ...this.#host }, this, node, waitMs),
       ifFailed: (...recoveries) => steps.ifFailed(recoveries),
     }
   }
 
-  #rowOf(table: Node, key: unknown, aheadMs: number): Row {
+  /**
+   * Returns a row as of `leadMs` after the current step. If there is none, or `derived` has none
+   * for it, returns the first such row that the table has processed for the next `waitMs`.
+   */
+  rowOf(table: Node, key: unknown, leadMs = 0, waitMs = 0, derived?: Node): Row {
     const history = this.#histories.size === 0 ? undefined : this.#histories.get(table)?.history
-    const { moment } = this.#host.steps
-    const earlier = history?.find(key, { ms: moment.ms + aheadMs, tie: moment.tie })
+    const { ms, tie } = this.#host.steps.moment
+    const earlier = history?.find(key, { ms: ms + leadMs, tie }, waitMs, derived)
     return earlier ?? this.keepers.get(table)!.row!(key)
   }
 

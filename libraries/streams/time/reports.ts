@@ -51,13 +51,8 @@ type Encoded = readonly [
 export function encodeReports({ atMs, wantedMs, tasks }: Reports): string {
   const encoded = tasks.map(({ writer, eventMs, quietMs, done, timeMs, asOfMs, next }): Encoded => {
     const isEnd = next.ms === END.ms
-    const rest = [
-      timeMs,
-      btoa(done.tie),
-      asOfMs,
-      isEnd ? null : ([next.ms, btoa(next.tie)] as const),
-    ] as const
-    return [writer, eventMs, quietMs ?? null, done.ms, isEnd, ...rest]
+    const bound = isEnd ? null : ([next.ms, btoa(next.tie)] as const)
+    return [writer, eventMs, quietMs ?? null, done.ms, isEnd, timeMs, btoa(done.tie), asOfMs, bound]
   })
   return JSON.stringify({ atMs, wantedMs, tasks: encoded })
 }

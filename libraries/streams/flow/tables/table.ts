@@ -60,7 +60,7 @@ export class Rows implements Keeper {
   set(key: unknown, value: unknown, timestampMs: number): void {
     const cell = this.#cells.get(key)
     const before = cell.value
-    this.#beforeChange?.(key, cell, timestampMs)
+    this.#beforeChange?.(key, cell, timestampMs, value)
     this.#cells.set(cell, value, timestampMs)
     this.#forward(key, before, cell)
   }
@@ -74,7 +74,7 @@ export class Rows implements Keeper {
   add(fold: Fold, key: unknown, value: unknown, timestampMs: number): void {
     const cell = this.#cells.get(key)
     const before = cell.value
-    this.#beforeChange?.(key, cell, timestampMs)
+    this.#beforeChange?.(key, cell, timestampMs, value)
     this.#cells.add(cell, fold, value, timestampMs)
     if (cell.timestampMs > timestampMs && this.#isOutlier(cell.timestampMs)) {
       this.#cells.set(cell, cell.value, timestampMs)
