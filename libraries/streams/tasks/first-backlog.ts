@@ -76,19 +76,21 @@ export class FirstBacklog {
   /** Throws UserError if a lookup has found no row only because the key's rows are newer. */
   checkMiss(lookedUp: Node, key: unknown, timestampMs: EventMs): void {
     if (this.#lastKeys.size === 0) return
-    const isNewer = (row?: { timestampMs: number }) =>
-      row !== undefined && row.timestampMs > timestampMs + JUMP_MS
+    const newerMs = timestampMs + JUMP_MS
     for (const table of this.#sourcesOf(lookedUp)) {
-      const { name, key: codec } = table.store!
-      const [keys, keyText] = [this.#lastKeys.get(table), keyTextOf(codec, key)]
-      const last = keys?.get(ROW + keyText)
+      const keys = this.#lastKeys.get(table)
+      if (keys === undefined) continue
+      // A row that a filter has rejected is usually cached, whereas `keys` is on disk.
+      const row = table === lookedUp ? undefined : this.#operators.rowOf(table, key)
+      if (row?.value !== undefined && row.timestampMs <= newerMs) continue
+      const keyText = keyTextOf(table.store!.key, key)
+      const last = keys.get(ROW + keyText)
+      if (last === undefined || last.timestampMs <= newerMs) continue
       // A topic that has a tombstone of the key is its history, in which it lacked a row at times.
-      if (!isNewer(last) || keys!.get(TOMBSTONE + keyText) !== undefined) continue
-      const row = this.#operators.rowOf(table, key)
-      if (row.value !== undefined && !isNewer(row)) continue
+      if (keys.get(TOMBSTONE + keyText) !== undefined) continue
       throw conflict(
-        `a record looks up a key of table ${name} whose row is ` +
-          `${durationText(last!.timestampMs - timestampMs)} newer than the record. If a key's ` +
+        `a record looks up a key of table ${table.store!.name} whose row is ` +
+          `${durationText(last.timestampMs - timestampMs)} newer than the record. If a key's ` +
           'oldest row also applies to earlier times, as in an export or a compacted topic, give ' +
           'the table the option { backdate: true }. If the key had no row before, give it ' +
           '{ backdate: false }',
