@@ -8,13 +8,14 @@ import { durationText } from '../../../base/units.ts'
 import { conflict } from '../../client/admin/stream-apps.ts'
 import { memoized, tablesOf, upstreamOf } from '../graph/dataflow.ts'
 import type { Definition } from '../graph/definition.ts'
-import type { Node } from '../graph/graph.ts'
+import type { LoadedStore, Node, TaskContext } from '../graph/graph.ts'
 import type { Position } from '../partition.ts'
 import type { CommittedStore, StoreSource } from '../state/committed-store.ts'
 import { keyTextOf } from '../stores/store-cache.ts'
 import { JUMP_MS } from '../time/partition-clock.ts'
 import type { EventMs } from '../time/stamp.ts'
-import type { Host, Operators } from './task-operators.ts'
+
+type RowOf = TaskContext['rowOf']
 
 const NO_VALUE = Buffer.alloc(0)
 /** The prefixes of the keys in `LoadedStore.lastKeys`. */
@@ -53,11 +54,11 @@ export function lastKeysSourceOf({ name, changelog, rewrite }: StoreSource): Sto
 export class FirstBacklog {
   readonly #lastKeys = new Map<Node, CommittedStore>()
   readonly #sourcesOf = memoized(undeclaredBefore)
-  readonly #operators: Operators
+  readonly #rowOf: RowOf
 
-  constructor({ plan, loaded }: Host, operators: Operators) {
-    this.#operators = operators
-    for (const table of plan.part.stores) {
+  constructor(stores: readonly Node[], loaded: ReadonlyMap<string, LoadedStore>, rowOf: RowOf) {
+    this.#rowOf = rowOf
+    for (const table of stores) {
       const { lastKeys } = loaded.get(table.store!.name)!
       if (lastKeys !== undefined) this.#lastKeys.set(table, lastKeys)
     }
@@ -81,7 +82,7 @@ export class FirstBacklog {
       const keys = this.#lastKeys.get(table)
       if (keys === undefined) continue
       // A row that a filter has rejected is usually cached, whereas `keys` is on disk.
-      const row = table === lookedUp ? undefined : this.#operators.rowOf(table, key)
+      const row = table === lookedUp ? undefined : this.#rowOf(table, key)
       if (row?.value !== undefined && row.timestampMs <= newerMs) continue
       const keyText = keyTextOf(table.store!.key, key)
       const last = keys.get(ROW + keyText)

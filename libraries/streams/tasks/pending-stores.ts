@@ -21,7 +21,6 @@ import {
   isBefore,
   LAST_TIE,
   Moment,
-  type ProgressMs,
   type Stamp,
   stampText,
   type WallMs,
@@ -110,8 +109,7 @@ export class History extends PendingStore {
    * Records a change. It takes effect at `stamp`, but not before the key's earlier changes. Returns
    * the millisecond in which it does.
    */
-  add(stamp: Stamp, seenMs: WallMs, key: unknown, row: Row, mark = ''): ProgressMs {
-    const { value, timestampMs } = row
+  add(stamp: Stamp, seenMs: WallMs, key: unknown, { value, timestampMs }: Row, mark = '') {
     const prefix = indexPrefix(mark + keyTextOf(this.#key, key))
     const last = this.index.keys.before(prefix + LAST_TIE)
     const ms = Math.max(stamp.ms, last?.startsWith(prefix) ? timeAt(last, prefix.length) : -1)
@@ -133,7 +131,7 @@ export class History extends PendingStore {
     return this.index.keys.before(prefix + LAST_TIE)?.startsWith(prefix) === true
   }
 
-  /** Works like `Operators.rowOf`, but returns undefined for the current row. */
+  /** Works like `TaskContext.rowOf`, but returns undefined for the current row. */
   find(key: unknown, stamp: Stamp, waitMs: number, derived?: Node): Row | undefined {
     const prefix = indexPrefix(keyTextOf(this.#key, key))
     const until = { ms: stamp.ms + waitMs, tie: stamp.tie }

@@ -49,10 +49,8 @@ export class TableGap {
     this.#lastMs = reachedMs
     this.#plan = plan
     this.#prefix = `${plan.nodes[0]!.name}: before `
-    const { own = [], other = [] } = Object.groupBy(accepted, (one) =>
-      one.startsWith(this.#prefix) ? 'own' : 'other',
-    )
-    this.#accepted = other
+    const own = accepted.filter((one) => one.startsWith(this.#prefix))
+    this.#accepted = accepted.filter((one) => !own.includes(one))
     this.#acceptedMs = Math.max(...own.map((one) => Date.parse(one.slice(this.#prefix.length))))
   }
 

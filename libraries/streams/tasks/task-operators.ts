@@ -3,7 +3,7 @@ import type { Clock } from '../../../base/clock.ts'
 import type { ProducerRecord } from '../../client/producer-record.ts'
 import { ROW_CHANGES, type RowChange } from '../flow/tables/table.ts'
 import { eagerPortOf, joined } from '../flow/updates.ts'
-import type { Forward, Keeper, LoadedStore, Node, Row, TaskContext } from '../graph/graph.ts'
+import type { Forward, Keeper, LoadedStore, Node, TaskContext } from '../graph/graph.ts'
 import { partitionBy } from '../graph/partitioners.ts'
 import { historiesOf, isUnordered, pendingFor } from '../graph/stages.ts'
 import type { TopicFacts } from '../graph/topics.ts'
@@ -67,7 +67,7 @@ export class Operators {
     this.#host = host
     this.#deps = deps
     const { part, stageOf } = host.plan
-    this.firstBacklog = new FirstBacklog(host, this)
+    this.firstBacklog = new FirstBacklog(part.stores, host.loaded, this.#rowOf)
     for (const node of part.nodes) {
       if (node.pending === undefined) continue
       const Kind = node.pending.table === undefined ? Waiting : History
@@ -224,16 +224,8 @@ export class Operators {
     }
     return (key, value, timestampMs) => {
       const moment = steps.moment.continued()
-      waiting.add(
-        { ms: hasOwnTime ? this.#changeMs : moment.ms, tie: moment.tie },
-        {
-          key,
-          value,
-          timestampMs,
-          headers: steps.headers,
-          seenMs: moment.seenMs,
-        },
-      )
+      const stamp = { ms: hasOwnTime ? this.#changeMs : moment.ms, tie: moment.tie }
+      waiting.add(stamp, { key, value, timestampMs, headers: steps.headers, seenMs: moment.seenMs })
     }
   }
 
@@ -245,6 +237,7 @@ export class Operators {
     const isOrdered =
       written.length > 0 || flow.takers(node).some((one) => flow.needsOrder(one.node))
     const history = this.#histories.get(node)?.history
+    const rows = { firstBacklog: this.firstBacklog, rowOf: this.#rowOf }
     const sentTo = new Set<string>()
     return {
       partition,
@@ -276,7 +269,7 @@ export class Operators {
       load: (store) => loaded.get(store.name)!,
       global,
       keep: (owner, keeper) => this.keepers.set(owner, keeper),
-      rowOf: (table, key) => this.rowOf(table, key),
+      rowOf: this.#rowOf,
       beforeChange:
         history &&
         ((key, row, timestampMs, next) => {
@@ -292,16 +285,12 @@ export class Operators {
           }
         }),
       drop: (owner, reason) => steps.drop(owner, reason),
-      finder: (waitMs) => finderOf({ ...this.#deps, ...this.#host }, this, node, waitMs),
+      finder: (waitMs) => finderOf({ ...this.#deps, ...this.#host, ...rows }, node, waitMs),
       ifFailed: (...recoveries) => steps.ifFailed(recoveries),
     }
   }
 
-  /**
-   * Returns a row as of `leadMs` after the current step. If there is none, or `derived` has none
-   * for it, returns the first such row that the table has processed for the next `waitMs`.
-   */
-  rowOf(table: Node, key: unknown, leadMs = 0, waitMs = 0, derived?: Node): Row {
+  readonly #rowOf: TaskContext['rowOf'] = (table, key, leadMs = 0, waitMs = 0, derived) => {
     const history = this.#histories.size === 0 ? undefined : this.#histories.get(table)?.history
     const { ms, tie } = this.#host.steps.moment
     const earlier = history?.find(key, { ms: ms + leadMs, tie }, waitMs, derived)
