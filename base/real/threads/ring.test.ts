@@ -104,6 +104,8 @@ describe('base/real/threads/ring', () => {
     while (writer.tryPut(1, 1, Buffer.of(), 0, 0));
     const reused = Buffer.of(1)
     for (const id of [2, 3]) writer.put(JOINED, id, reused)
+    // A reference to further bytes would leave a gap in the stream.
+    writer.put(2, 2, reused)
     writer.put(1, 2)
     writer.discard(2)
     await until('the last message arrives', () => received.lines.at(-1) === '1 2 ')

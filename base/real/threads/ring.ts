@@ -110,10 +110,11 @@ export class RingWriter extends Ring {
     return !this.isFull && this.#write(kind, id, source, start, end)
   }
 
-  /** Lets go of the stream's bytes that are still waiting, so that their memory can be reused. */
+  /** Drops all of a socket's waiting messages that have a payload, whose memory may be reused. */
   discard(id: number): void {
     for (const [at, one] of this.#waiting.entries()) {
-      if (one.id === id && one.kind === JOINED) this.#waiting[at] = { ...one, payload: NOTHING }
+      if (one.id === id && one.payload.length > 0)
+        this.#waiting[at] = { ...one, kind: JOINED, payload: NOTHING }
     }
   }
 
