@@ -35,7 +35,8 @@ export interface Connection {
   write(buffers: readonly Uint8Array[]): void
   /**
    * Returns the number of bytes that are queued but not yet passed to the kernel. It falls in steps
-   * of up to `WRITE_STEP_BYTES`.
+   * of up to `WRITE_STEP_BYTES`. What is written after the peer has ended is never sent, but counts
+   * until the connection closes. Otherwise the caller would take earlier bytes for sent.
    */
   queuedBytes(): number
   /** Stops reading, to apply backpressure. Bytes in flight may still be delivered. Idempotent. */

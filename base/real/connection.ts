@@ -33,7 +33,7 @@ class RealConnection implements Connection {
   readonly thread: SocketThread | undefined
   readonly #socket: StreamSocket
   #error: Error | undefined
-  /** The bytes that wait until the socket has finished its current step. */
+  /** The bytes that wait for the socket's current step, or that it will never take. */
   readonly #held: Uint8Array[] = []
   #heldBytes = 0
   #isEnding = false
@@ -70,8 +70,7 @@ class RealConnection implements Connection {
   }
 
   write(buffers: readonly Uint8Array[]): void {
-    const socket = this.#socket
-    if (!socket.writable || this.#isEnding) return
+    if (this.#isClosed || this.#isEnding) return
     for (const buffer of buffers) {
       this.#held.push(buffer)
       this.#heldBytes += buffer.length

@@ -38,6 +38,8 @@ export class Endpoint implements Connection {
   /** Data that has been written but not sent yet. */
   #queue: Uint8Array[] = []
   #queuedBytes = 0
+  /** The bytes that were written after the peer had ended. */
+  #droppedBytes = 0
   /** The sent part of the current step. Like a real socket, this one reports only whole steps. */
   #sentOfStep = 0
   #windowUsed = 0
@@ -96,6 +98,8 @@ export class Endpoint implements Connection {
   }
 
   write(buffers: readonly Uint8Array[]): void {
+    if (this.#isEndReceived && this.#isEnding)
+      for (const { length } of buffers) this.#droppedBytes += length
     if (this.#isClosed || this.#isEnding) return
     for (const buffer of buffers) {
       if (buffer.length === 0) continue
@@ -107,7 +111,7 @@ export class Endpoint implements Connection {
   }
 
   queuedBytes(): number {
-    return this.#queuedBytes === 0 ? 0 : this.#queuedBytes + this.#sentOfStep
+    return this.#queuedBytes === 0 ? 0 : this.#queuedBytes + this.#sentOfStep + this.#droppedBytes
   }
 
   pause(): void {

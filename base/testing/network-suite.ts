@@ -261,6 +261,22 @@ function endTests(deps: () => NetworkUnderTest, pair: MakePair): void {
     assert.equal(client.receivedBytes, 20_000_000)
   })
 
+  it('counts what it writes after the peer has ended, so no queued buffer seems sent', async () => {
+    const { client, server } = await pair()
+    const sent = Buffer.alloc(20_000_000)
+    client.connection!.pause()
+    server.connection!.write([sent])
+    client.connection!.write([Buffer.from('last')])
+    client.connection!.end()
+    await deps().until(() => server.text === 'last')
+    for (let count = 0; count < 5; count++) await deps().pause()
+    server.connection!.write([sent])
+    assert.ok(server.connection!.queuedBytes() > sent.length)
+    client.connection!.resume()
+    await deps().until(() => server.closes === 1)
+    assert.equal(server.connection!.queuedBytes(), 0)
+  })
+
   it('ends when the other end is destroyed, once', async () => {
     const { client, server } = await pair()
     server.connection?.destroy()
