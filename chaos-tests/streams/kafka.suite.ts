@@ -79,6 +79,8 @@ describe('stream applications on Apache Kafka', function () {
   }
 
   it('the shop example counts each order once', async () => {
+    // Kafka reports a topic as unknown while it creates it automatically for the first reader.
+    await client.make('vips', 1)
     const victim = await startTwice('shop')
     const killed = client.read('vips', 100).then(() => programs.end(victim, 'SIGKILL'))
     const [orders] = await Promise.all([demo(12), killed])
