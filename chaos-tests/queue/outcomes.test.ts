@@ -1,7 +1,9 @@
 /** The outcomes and the cancellation of jobs, as a program sees them. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { FORWARD_BYTES_MAX } from '../../base/size-limits.ts'
 import { freePort } from '../../base/testing/free-ports.ts'
+import { connect } from '../../libraries/client/client.ts'
 import { json, queue, Reject, string } from '../../libraries/queue/queue.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { QUICK_SETTINGS } from './queue-fixture.ts'
@@ -59,6 +61,43 @@ describe('odradek/queue with outcomes', () => {
     await web.drained()
     assert.deepEqual(started, ['four', 'bad', 'odd', 'long', 'again'])
     assert.equal((await web.counts()).failed, 3)
+  })
+
+  it('fails a job or a result that no request can hold, and serves those beside it', async () => {
+    await using nodes = await startCluster({ nodes: 1, settings: QUICK_SETTINGS })
+    const options = { brokers: nodes.bootstrap, partitions: 1, result: string, log() {} }
+    await using jobs = queue('sizes', string, options)
+    const huge = 'x'.repeat(FORWARD_BYTES_MAX)
+    const added = Promise.all(['a', 'huge', 'b'].map((job) => jobs.add(job)))
+    const rejected = assert.rejects(jobs.add(huge), { code: 'oversized' })
+    await jobs.work({ concurrency: 3 }, (job) => (job === 'huge' ? huge : job))
+    const outcomes = await Promise.all((await added).map(({ id }) => jobs.outcome(id)))
+    assert.deepEqual(
+      outcomes.map(({ status }) => status),
+      ['completed', 'failed', 'completed'],
+    )
+    await rejected
+  })
+
+  it("does not give a job the result of one in its queue's deleted predecessor", async () => {
+    await using nodes = await startCluster({ nodes: 1, settings: QUICK_SETTINGS })
+    await using client = await connect({ brokers: nodes.bootstrap, log() {} })
+    const options = { brokers: nodes.bootstrap, partitions: 1, result: string, log() {} }
+    await using jobs = queue('echoes', string, options)
+    const [started, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    await jobs.work({ concurrency: 1 }, async (job) => {
+      started.resolve()
+      await released.promise
+      return job
+    })
+    await jobs.add('old', { id: 'same' })
+    await started.promise
+    await client.admin.deleteTopics(['echoes'])
+    await using successor = queue('echoes', string, options)
+    await successor.add('new', { id: 'same' })
+    released.resolve()
+    await successor.work({}, (job) => job)
+    assert.deepEqual(await successor.outcome('same'), { status: 'completed', result: 'new' })
   })
 
   it('ends a wait at its signal while the brokers are unreachable', async () => {

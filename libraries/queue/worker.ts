@@ -39,6 +39,7 @@ import { DeadLetterWriter, MESSAGE_LENGTH_MAX } from './dead-letter-writer.ts'
 import { explained, messageOf } from './error-messages.ts'
 import { Reject, RetryAfter } from './job.ts'
 import type { Connection } from './job-producer.ts'
+import { CONTENTS_BYTES_MAX } from './leader-requests.ts'
 import type { Plan } from './options.ts'
 import { OutcomeReporter, type Reported } from './outcome-reporter.ts'
 import type { BrokerSupport } from './setup.ts'
@@ -402,7 +403,10 @@ export class QueueWorker<T> {
     }
     const reported = await this.#report(delivery, COMPLETED, value)
     if (reported !== 'oversized') return reported === 'stored' ? undefined : GIVEN_BACK
-    const limit = `the max.message.bytes of topic ${this.#plan.topic}`
+    const limit =
+      value.length > CONTENTS_BYTES_MAX - ID_LENGTH_MAX
+        ? 'the size of a request'
+        : `the max.message.bytes of topic ${this.#plan.topic}`
     return this.#giveUp(delivery, `the result has ${value.length} bytes, which exceeds ${limit}`)
   }
 

@@ -18,6 +18,7 @@ import {
   NOT_LEADER_OR_FOLLOWER,
   POLICY_VIOLATION,
   REQUEST_TIMED_OUT,
+  UNKNOWN_TOPIC_ID,
   UNSUPPORTED_VERSION,
 } from '../../base/wire/errors.ts'
 import {
@@ -303,6 +304,9 @@ export class Queues implements QueuesPort {
     const errorCode = readerError(replica)
     if (replica === undefined || errorCode !== NONE)
       return { errorCode, message: errorName(errorCode) }
+    if (operations[0]?.kind === FINISH && request.topicId !== replica.topicId) {
+      return { errorCode: UNKNOWN_TOPIC_ID, message: `Topic ${topic} has been created again.` }
+    }
     // Only the groups of a queue skip cancelled jobs.
     const isCancel = operations.some(({ kind }) => kind === CANCEL_KEY)
     if (isCancel && !this.#isEnabled(topic)) return notAQueue(topic)

@@ -14,7 +14,9 @@ import {
   nullableString,
   string,
   struct,
+  uuid,
   type Written,
+  ZERO_UUID,
 } from '../schema.ts'
 
 /** Adds a job, unless an unfinished one has its ID. */
@@ -118,6 +120,8 @@ const request = struct({
   workerGroup: nullableString({ tag: 3, default: null }),
   /** A random name that connects OUTCOME with AWAIT. */
   watcher: string({ tag: 4, default: '' }),
+  /** The topic of the jobs in FINISH, because a successor with its name has the same offsets. */
+  topicId: uuid({ tag: 5, default: ZERO_UUID }),
 })
 
 const response = struct({

@@ -87,10 +87,12 @@ const ROUND_BYTES = 1024 * 1024
 export function roundSize(calls: readonly JobCall[]): number {
   const { kind } = calls[0]!.operation
   let count = 0
-  for (let bytes = 0; count < OPERATIONS_MAX && bytes < ROUND_BYTES; count++) {
+  for (let bytes = 0; count < OPERATIONS_MAX; count++) {
     const operation = calls[count]?.operation
     if (operation?.kind !== kind) break
     bytes += sizeOf(operation)
+    // A large one goes alone, so that it also fails alone.
+    if (bytes > ROUND_BYTES && count > 0) break
     // The next schedule may have the same ID, and must then find this one.
     if (sharedIdOf(operation) !== undefined) return count + 1
   }

@@ -59,6 +59,7 @@ export interface Lock extends Grant {
 /** The two are separate so that a lock can be kept without keeping the record in memory. */
 export interface Delivery {
   readonly record: ConsumedRecord
+  readonly topicId: string
   readonly lock: Lock
 }
 

@@ -382,14 +382,14 @@ export class ShareSession {
     sinceMs: number,
     { deliveries }: SessionResult,
   ): void {
-    const { topic, partition, locks } = place
+    const { topic, topicId, partition, locks } = place
     const lease = { sinceMs, durationMs: this.#lockMs }
     const acquire = (offset: number, { deliveryCount, wasAbandoned }: AcquiredRange) =>
       locks.acquire(offset, { deliveryCount, wasAbandoned, isKept: this.#keepsLocks }, lease)
     visitAcquired(answer.records ?? Buffer.alloc(0), answer.acquiredRecords, {
       onRecord: (record, range) => {
         const lock = acquire(record.offset, range)
-        deliveries.push({ record: { topic, partition, ...record }, lock })
+        deliveries.push({ record: { topic, partition, ...record }, topicId, lock })
       },
       onGap: (firstOffset, lastOffset) => locks.addGap(firstOffset, lastOffset),
       // Reporting these as a gap would archive records that may exist.
