@@ -525,7 +525,7 @@ function featureTests(): void {
     const deadLetter = `__${q.name}`
     await assert.rejects(
       q.jobs.work({ deadLetter }, () => {}),
-      /must not start with '__'/,
+      /not start with .__./,
     )
     assert.equal(await topicExists(q.client.cluster, deadLetter), false)
   })
