@@ -63,6 +63,17 @@ describe('odradek/queue with outcomes', () => {
     assert.equal((await web.counts()).failed, 3)
   })
 
+  it('completes a job whose handler returns nothing, unless its codec needs a value', async () => {
+    await using nodes = await startCluster({ nodes: 1, settings: QUICK_SETTINGS })
+    const options = { brokers: nodes.bootstrap, partitions: 1, log() {} }
+    await using mails = queue('mails', string, { ...options, result: json() })
+    await using texts = queue('texts', string, { ...options, result: string })
+    await Promise.all([mails.work({}, () => {}), texts.work({}, () => undefined as never)])
+    const outcome = await mails.outcome((await mails.add('a')).id)
+    assert.deepEqual(outcome, { status: 'completed', result: undefined })
+    assert.equal((await texts.outcome((await texts.add('a')).id)).status, 'failed')
+  })
+
   it('fails a job or a result that no request can hold, and serves those beside it', async () => {
     await using nodes = await startCluster({ nodes: 1, settings: QUICK_SETTINGS })
     const options = { brokers: nodes.bootstrap, partitions: 1, result: string, log() {} }

@@ -37,7 +37,12 @@ export class OutcomeReporter {
   }
 
   /** Retries for as long as the lock is held. Rejects with an error that retrying cannot fix. */
-  report({ record, topicId, lock }: Delivery, id: string, status: number, value: Uint8Array) {
+  report(
+    { record, topicId, lock }: Delivery,
+    id: string,
+    status: number,
+    value: Uint8Array | null,
+  ) {
     const { partition, offset } = record
     const operation = { ...BLANK, kind: FINISH, id, offset, status, ...contentsOf({ value }) }
     return new Promise<Reported>((resolve, reject) => {

@@ -211,6 +211,7 @@ class TopicQueue<T> implements Queue<T> {
     const { status, value } = await waiter.wait(id, signal)
     if (status === FAILED) return { status: 'failed', error: value!.toString() }
     if (status !== COMPLETED) return { status: 'cancelled' }
+    if (value === null) return { status: 'completed', result: undefined }
     const decode = () => decodeJob(codec, { value, headers: [] })
     const report = (line: string) => this.#host.log(line, { event: 'queue.codec_waiting' })
     const decoded = await whenReady(decode, () => !this.#isClosed && !signal?.aborted, report)

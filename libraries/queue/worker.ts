@@ -31,7 +31,7 @@ import type { Tracer } from '../client/observe/tracing.ts'
 import { INT_MAX } from '../client/options/values.ts'
 import { ShareConsumer } from '../client/share/consumer.ts'
 import type { Delivery, Lock, Outcome, Release } from '../client/share/locks.ts'
-import { type Codec, NotReadyError, whenReady } from '../client/topics/codec.ts'
+import { type Codec, isPlainJson, NotReadyError, whenReady } from '../client/topics/codec.ts'
 import { inheritDigits } from '../client/topics/decimals.ts'
 import { Context, decodeJob, headerOf, TIMEOUT_HEADER } from './context.ts'
 import { CrashGuard } from './crash-guard.ts'
@@ -395,22 +395,28 @@ export class QueueWorker<T> {
   async #storeResult(delivery: Delivery, returned: unknown): Promise<Result<T> | undefined> {
     // The handler may have returned early, because its signal was aborted.
     if (delivery.lock.isLost || this.#isAbandoned) return UNSETTLED
-    let value: Uint8Array
+    const codec = this.#deps.resultCodec!
+    let value: Uint8Array | null
     try {
-      value = this.#deps.resultCodec!.encode(returned)
+      value = returned === undefined && isPlainJson(codec) ? null : codec.encode(returned)
     } catch (error) {
       return this.#giveUp(delivery, `cannot encode the result: ${messageOf(error)}`)
     }
     const reported = await this.#report(delivery, COMPLETED, value)
     if (reported !== 'oversized') return reported === 'stored' ? undefined : GIVEN_BACK
+    const sizeBytes = value?.length ?? 0
     const limit =
-      value.length > CONTENTS_BYTES_MAX - ID_LENGTH_MAX
+      sizeBytes > CONTENTS_BYTES_MAX - ID_LENGTH_MAX
         ? 'the size of a request'
         : `the max.message.bytes of topic ${this.#plan.topic}`
-    return this.#giveUp(delivery, `the result has ${value.length} bytes, which exceeds ${limit}`)
+    return this.#giveUp(delivery, `the result has ${sizeBytes} bytes, which exceeds ${limit}`)
   }
 
-  #report(delivery: Delivery, status: number, value: Uint8Array): Promise<Reported | 'oversized'> {
+  #report(
+    delivery: Delivery,
+    status: number,
+    value: Uint8Array | null,
+  ): Promise<Reported | 'oversized'> {
     const { topic, group } = this.#plan
     // The offset identifies the job, and the ID only those who wait for it.
     const id = headerOf(delivery.record, ID_HEADER)?.slice(0, ID_LENGTH_MAX) || '-'
