@@ -149,6 +149,19 @@ for (const threads of [0, 2]) {
       await Promise.all(readers.map(read))
     })
 
+    it('sends no records of another topic to a stalled reader that has ended', async () => {
+      const secret = recordBatch({ values: Array(900).fill(Buffer.alloc(1000, 'secret')) })
+      await sendAll(node.ports.kafka, Array(20).fill(produceFrame('bulk', 0, batch, 1)))
+      await sendAll(node.ports.kafka, Array(20).fill(produceFrame(SERVICE.name, 0, secret, 1)))
+      const [reader] = await open(1)
+      reader!.write(fetchFrame('bulk', 0, 20 * MEGABYTE).frame)
+      await sleep(PRESSURE_MS / 6)
+      reader!.end()
+      await sleep(PRESSURE_MS)
+      await expectService()
+      assert.ok(!Buffer.concat(await reader!.toArray()).includes('secretsecret'))
+    })
+
     it('leaves a flood of requests in the sockets, and answers each', async () => {
       const before = peakBytes()
       const frame = produceFrame('bulk', 0, batch, 1)
