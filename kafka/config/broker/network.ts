@@ -39,8 +39,9 @@ export const NETWORK_SETTINGS: readonly Setting[] = [
   }),
   int('num.network.threads', null, atLeast(0), CLUSTER).is(
     'The number of threads that own the sockets of clients and of replication, with their TLS, ' +
-      'up to one for each available CPU. The default is 0 below four CPUs and on Windows, 2 ' +
-      'with four or five, and otherwise 3. A change applies to new connections.',
+      "up to one for each available CPU and for each 256 MiB of a container's memory limit. The " +
+      'default is 0 below four CPUs and on Windows, 2 with four or five, and otherwise 3, but ' +
+      'fewer with less than 1 GiB. A change applies to new connections.',
     { kafkaDefault: '3' },
   ),
   long('queued.max.request.bytes', -1, null, FIXED).is(
