@@ -105,6 +105,43 @@ for (const [name, isEncrypted, ringBytes] of [
       await listener.close()
     })
 
+    for (const pauses of [false, true]) {
+      it(`responds to a client that ends at once${pauses ? ', after a pause' : ''}`, async () => {
+        const network = networkOn(threads, isEncrypted)
+        const listener = await network.listen({ host, port: 0 }, (connection) => {
+          const respond = (): void => {
+            connection.resume()
+            setImmediate(() => connection.write([Buffer.from('response')]))
+          }
+          const onBytes = (): void => {
+            if (pauses) {
+              connection.pause()
+              setTimeout(respond, 30)
+            } else respond()
+          }
+          return { ...DEAF, onBytes }
+        })
+        let text = ''
+        const closed = Promise.withResolvers<unknown>()
+        const sender = await network.connect({ host, port: listener.port, timeoutMs: 1 }, () => ({
+          ...DEAF,
+          onBytes(slab, start, end) {
+            text += slab.toString('utf8', start, end)
+          },
+          onClose: closed.resolve,
+        }))
+        await realDriver.pause()
+        sender.write([Buffer.from('request')])
+        sender.end()
+        await new Promise(process.nextTick)
+        // The request and the end reach the event loop together.
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 30)
+        await closed.promise
+        await listener.close()
+        assert.equal(text, 'response')
+      })
+    }
+
     it('reads no further ahead of a busy event loop than the receiver allows', async () => {
       const network = networkOn(threads, isEncrypted)
       let receivedBytes = 0

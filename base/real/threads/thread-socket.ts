@@ -40,6 +40,8 @@ export class ThreadSocket extends EventEmitter implements StreamSocket, SocketTh
   #onCaughtUp: (() => void) | undefined
   #isPaused = true
   #isEnded = false
+  /** Set once the peer has ended. */
+  #ending: NodeJS.Immediate | undefined
   #error: Error | undefined
   #writtenBytes = 0
   #receivedBytes = 0
@@ -116,6 +118,7 @@ export class ThreadSocket extends EventEmitter implements StreamSocket, SocketTh
   resume(): void {
     this.#isPaused = false
     this.#allowReading()
+    if (this.#ending !== undefined) this.onEnd()
   }
 
   afterReading(done: () => void): void {
@@ -160,10 +163,19 @@ export class ThreadSocket extends EventEmitter implements StreamSocket, SocketTh
     if (!this.writableNeedDrain) this.emit('drain')
   }
 
+  /**
+   * As without a thread, the end is seen a turn after the last bytes, and not during a pause. The
+   * responses to those bytes are therefore still sent.
+   */
   onEnd(): void {
-    if (this.destroyed) return
-    this.emit('end')
-    this.end()
+    clearImmediate(this.#ending)
+    this.#ending = setImmediate(() => {
+      this.#ending = setImmediate(() => {
+        if (this.#isPaused || !this.writable) return
+        this.emit('end')
+        this.end()
+      })
+    })
   }
 
   onClosed(failure: Failure | undefined): void {
