@@ -74,6 +74,17 @@ describe('odradek/queue with outcomes', () => {
     assert.equal((await texts.outcome((await texts.add('a')).id)).status, 'failed')
   })
 
+  it('reports the true status from a worker that has not declared its result yet', async () => {
+    await using nodes = await startCluster({ nodes: 1, settings: QUICK_SETTINGS })
+    const options = { brokers: nodes.bootstrap, partitions: 1, log() {} }
+    await using web = queue('mails', string, { ...options, result: string })
+    await using old = queue('mails', string, options)
+    const [good, bad] = [await web.add('good'), await web.add('bad')]
+    await old.work({}, (job) => (job === 'bad' ? Promise.reject(new Reject('no good')) : 1))
+    assert.deepEqual(await web.outcome(good.id), { status: 'completed', result: undefined })
+    assert.deepEqual(await web.outcome(bad.id), { status: 'failed', error: 'no good' })
+  })
+
   it('fails a job or a result that no request can hold, and serves those beside it', async () => {
     await using nodes = await startCluster({ nodes: 1, settings: QUICK_SETTINGS })
     const options = { brokers: nodes.bootstrap, partitions: 1, result: string, log() {} }

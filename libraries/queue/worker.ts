@@ -49,7 +49,7 @@ export interface WorkerDeps<T> extends Connection {
   readonly log: Log
   readonly tracer?: Tracer | undefined
   readonly codec: Codec<T>
-  /** Set if the worker reports outcomes. */
+  /** Without it, an outcome has no result. */
   readonly resultCodec?: Codec<unknown> | undefined
   readonly keeper?: KeepAlive | undefined
 }
@@ -387,18 +387,21 @@ export class QueueWorker<T> {
     return (await this.#storeResult(delivery, inheritDigits(returned, job))) ?? completed
   }
 
+  /** A further group without a codec must not take the outcome from the queue's own workers. */
   #hasOutcome({ record }: Delivery): boolean {
-    return this.#deps.resultCodec !== undefined && keepMsOf(record) > 0
+    const reports = this.#deps.resultCodec !== undefined || this.#plan.group === this.#plan.topic
+    return reports && keepMsOf(record) > 0
   }
 
   /** Returns undefined if the job is complete. */
   async #storeResult(delivery: Delivery, returned: unknown): Promise<Result<T> | undefined> {
     // The handler may have returned early, because its signal was aborted.
     if (delivery.lock.isLost || this.#isAbandoned) return UNSETTLED
-    const codec = this.#deps.resultCodec!
+    const codec = this.#deps.resultCodec
     let value: Uint8Array | null
     try {
-      value = returned === undefined && isPlainJson(codec) ? null : codec.encode(returned)
+      const isEmpty = codec === undefined || (returned === undefined && isPlainJson(codec))
+      value = isEmpty ? null : codec.encode(returned)
     } catch (error) {
       return this.#giveUp(delivery, `cannot encode the result: ${messageOf(error)}`)
     }
