@@ -106,7 +106,7 @@ for (const [name, isEncrypted, ringBytes] of [
     })
 
     for (const pauses of [false, true]) {
-      it(`responds to a client that ends at once${pauses ? ', after a pause' : ''}`, async () => {
+      it(`responds to a client that ends immediately${pauses ? ', after a pause' : ''}`, async () => {
         const network = networkOn(threads, isEncrypted)
         const listener = await network.listen({ host, port: 0 }, (connection) => {
           const respond = (): void => {
@@ -223,6 +223,25 @@ describe('base/real/threads/network-threads', () => {
     await until('no socket is left', () => socketCounts(threads).join() === '0,0')
     await listener.close()
     await threads.close()
+  })
+
+  it('closes the remaining sockets with the threads, also during a handshake', async () => {
+    const threads = startThreads()
+    let settled = 0
+    const beforeHandshake = (pending: { startHandshake(): void }) => {
+      pending.startHandshake()
+      return () => void settled++
+    }
+    const listener = await networkOn(threads, true).listen(
+      { host, port: 0, beforeHandshake },
+      () => DEAF,
+    )
+    const socket = net.connect(listener.port, host).on('error', () => {})
+    await until('it is on a thread', () => socketCounts(threads).includes(1))
+    await listener.close()
+    await threads.close()
+    socket.destroy()
+    assert.equal(settled, 1)
   })
 
   it('closes a socket that cannot move for lack of descriptors', async function () {

@@ -143,7 +143,7 @@ export class NetworkThreads implements Sockets, NetworkThreadsPort {
 
   /** Ends the threads, and with them their connections. */
   async close(): Promise<void> {
-    await Promise.all(this.#threads.map(({ worker }) => worker.removeAllListeners().terminate()))
+    await Promise.all(this.#threads.map((thread) => thread.close()))
   }
 }
 
@@ -232,10 +232,17 @@ class NetworkThread {
     return new Promise((resolve) => this.#verdicts.push(resolve))
   }
 
+  async close(): Promise<void> {
+    await this.worker.removeAllListeners().terminate()
+    for (const socket of this.sockets.values()) socket.onClosed(undefined)
+    this.sockets.clear()
+  }
+
   readonly #onMessage = (kind: number, id: number, bytes: Buffer, start: number, end: number) => {
-    const socket = this.sockets.get(id)!
-    if (kind === BYTES) socket.onBytes(bytes, start, end)
-    else if (kind === VALID || kind === INVALID) this.#verdicts.shift()!(kind === VALID)
+    const socket = this.sockets.get(id)
+    if (kind === VALID || kind === INVALID) this.#verdicts.shift()!(kind === VALID)
+    else if (socket === undefined) return
+    else if (kind === BYTES) socket.onBytes(bytes, start, end)
     else if (kind === DRAINED) socket.onDrained()
     else if (kind === CAUGHT_UP) socket.onCaughtUp()
     else if (kind === END) socket.onEnd()
