@@ -100,11 +100,11 @@ export function timeLookups(shape: LogShape, lookups: number): Workload {
   }
 }
 
-/** Commits the offset of one group, and waits for each response. */
-export function groupCommits(commits: number): Workload {
+/** Commits the offsets of one group, and waits for each response. */
+export function groupCommits(commits: number, partitions: number): Workload {
   return async (server, cleanup) => {
     const topic = newTopicName()
-    await makeTopic(server.ports.kafka, { name: topic, partitions: 1 })
+    await makeTopic(server.ports.kafka, { name: topic, partitions })
     const link = new CoordinatorLink(clusterOf(server, cleanup), topic)
     const committer = {
       groupId: topic,
@@ -112,8 +112,10 @@ export function groupCommits(commits: number): Workload {
       generationIdOrMemberEpoch: -1,
       groupInstanceId: null,
     }
-    const commit = (offset: number) =>
-      commitOnce(link, committer, [{ topic, partition: 0, offset }], TIMEOUT_MS)
+    const commit = (offset: number) => {
+      const offsetOf = (_: unknown, partition: number) => ({ topic, partition, offset })
+      return commitOnce(link, committer, Array.from({ length: partitions }, offsetOf), TIMEOUT_MS)
+    }
     const isAccepted = async () => (await commit(0).catch(() => undefined))?.length === 0
     await until('the coordinator accepts commits', isAccepted, { timeoutMs: TIMEOUT_MS })
     const run = async () => {
@@ -123,10 +125,9 @@ export function groupCommits(commits: number): Workload {
   }
 }
 
-/** Each producer has its own connections, and commits transactions of ten records. */
-export function transactions(producerCount: number, countEach: number): Workload {
+/** Each producer has its own connections, and commits transactions of these values. */
+export function transactions(producerCount: number, countEach: number, values: Buffer[]): Workload {
   const partitions = 6
-  const values = sampleValues(10, 100)
   return async (server, cleanup) => {
     const topic = newTopicName()
     await makeTopic(server.ports.kafka, { name: topic, partitions })

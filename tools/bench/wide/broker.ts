@@ -1,4 +1,5 @@
 /** Times a node beside one Apache Kafka broker, in everything but producing and consuming. */
+import { sampleValues } from '../../rig/frames.ts'
 import { type ServerOptions, startServer } from '../../rig/processes.ts'
 import { prepareKafkaLibs } from '../../rig/toolchains.ts'
 import type { BenchmarkContext } from '../harness/benchmark.ts'
@@ -72,16 +73,27 @@ export const brokerRows: Rows = (context) => {
       workload: lookups(50_000, 1000, 1),
     },
     {
-      name: 'commits of one group',
+      name: 'commits of one partition',
       rounds: 5,
       warmRuns: 5,
-      workload: () => groupCommits(scaled(2000)),
+      workload: () => groupCommits(scaled(2000), 1),
     },
     {
-      name: 'transactions of 20 producers',
+      name: 'commits of 100 partitions',
+      rounds: 5,
+      warmRuns: 5,
+      workload: () => groupCommits(scaled(500), 100),
+    },
+    {
+      name: 'transactions of 20 producers, with 10 records of 100 B',
       rounds: 5,
       warmRuns: 3,
-      workload: () => transactions(20, scaled(100)),
+      workload: () => transactions(20, scaled(100), sampleValues(10, 100)),
+    },
+    {
+      name: 'transactions of one producer, with 100 records of 1 KB',
+      rounds: 5,
+      workload: () => transactions(1, scaled(100), sampleValues(100, 1000)),
     },
   ])
 }

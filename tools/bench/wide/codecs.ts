@@ -1,11 +1,12 @@
 /**
- * The rows of the schema codecs. Only our side writes and reads a schema ID, and protobufjs does
- * not validate the values that it encodes.
+ * The rows of the codecs. Only our side writes and reads a schema ID, protobufjs does not validate
+ * the values that it encodes, and `JSON.parse` rounds long numbers.
  */
 import assert from 'node:assert/strict'
 import { Ajv } from 'ajv'
 import avsc from 'avsc'
 import protobufjs from 'protobufjs'
+import { type Codec, json } from '../../../libraries/client/client.ts'
 import { avro, jsonSchema, protobuf, schemaRegistry } from '../../../libraries/schemas/schemas.ts'
 import { startCluster } from '../../../testing/start-cluster.ts'
 import type { BenchmarkContext } from '../harness/benchmark.ts'
@@ -31,6 +32,15 @@ const SMALL_COUNT = 20_000
 const DISTINCT_SMALL = 1000
 
 const FORMATS = [
+  {
+    name: 'json() beside JSON.stringify and JSON.parse',
+    create: <T>() => json<unknown>() as Codec<T>,
+    schemaOf: () => '',
+    peerOf: (): Coder => ({
+      encode: (value) => Buffer.from(JSON.stringify(value)),
+      decode: (bytes) => JSON.parse(bytes.toString()),
+    }),
+  },
   {
     name: 'JSON Schema beside ajv',
     create: jsonSchema,

@@ -11,17 +11,28 @@ import { fetchFrame } from '../../rig/frames.ts'
 import { type ServerProcess, temporaryDirectory } from '../../rig/processes.ts'
 import { mustRun } from '../../rig/toolchains.ts'
 import { FetchScan } from '../clients/fetch-scan.ts'
+import type { BenchmarkContext } from '../harness/benchmark.ts'
 import { flushPageCache } from '../harness/page-cache.ts'
 import { startOwned } from './broker.ts'
-import { batchesOf, fillTopic, newTopicName } from './broker-work.ts'
-import type { Rows } from './rows.ts'
+import { batchesOf, fillTopic, type LogShape, newTopicName } from './broker-work.ts'
+import type { Row, Rows } from './rows.ts'
 
 /** The default of a consumer's `max.partition.fetch.bytes`. */
 const FETCH_BYTES = 1_048_576
 const SEGMENT_BYTES = 16 * 1_048_576
 const ROUNDS = 5
 
-export const objectStoreRows: Rows = async function* ({ target, isShort }) {
+export const objectStoreRows: Rows = async function* (context) {
+  yield* rowsOf(context, '500 MB', { records: 496_000, valueBytes: 1000, batchRecords: 16 })
+  const singles = { records: 200_000, valueBytes: 430, batchRecords: 1 }
+  yield* rowsOf(context, '100 MB in batches of one record', singles)
+}
+
+async function* rowsOf(
+  { target, isShort }: BenchmarkContext,
+  input: string,
+  whole: LogShape,
+): AsyncIterable<Row> {
   await using cleanup = new AsyncDisposableStack()
   const remove = (path: string) => rm(path, { recursive: true, force: true })
   const root = cleanup.adopt(temporaryDirectory('store'), remove)
@@ -33,7 +44,7 @@ export const objectStoreRows: Rows = async function* ({ target, isShort }) {
   }
   const server = await startOwned({ ...target.options, properties }, cleanup)
   const { admin } = cleanup.use(await connect({ brokers: server.bootstrap, handleSignals: false }))
-  const shape = { records: isShort ? 48_000 : 496_000, valueBytes: 1000, batchRecords: 16 }
+  const shape = { ...whole, records: isShort ? whole.records / 10 : whole.records }
   const batches = batchesOf(shape, Date.now() - shape.records)
   const sizeBytes = batches.reduce((sum, { length }) => sum + length, 0)
   const logsOf = (topic: string) => join(server.dataDirectory, `${topic}-0`)
@@ -52,10 +63,10 @@ export const objectStoreRows: Rows = async function* ({ target, isShort }) {
     },
   } as const
   const cp = () => mustRun('cp', ['-r', '--reflink=never', logsOf(local), copy])
-  yield { ...backup, name: 'backup of 500 MB, cp', peer: cp }
+  yield { ...backup, name: `backup of ${input}, cp`, peer: cp }
   yield {
     ...backup,
-    name: 'backup of 500 MB, cp and sync',
+    name: `backup of ${input}, cp and sync`,
     peer: () => cp().then(() => mustRun('sync', readdirSync(copy), { cwd: copy })),
   }
 
@@ -73,7 +84,7 @@ export const objectStoreRows: Rows = async function* ({ target, isShort }) {
   const read = (topic: string) =>
     fetchAll(server, topic, sizeBytes, (lastOffsetAt(batches[0]!, 0) + 1) / batchBytes)
   yield {
-    name: 'fetching 500 MB from the tier, the local log',
+    name: `fetching ${input} from the tier, the local log`,
     clock: 'elapsed',
     rounds: ROUNDS,
     ours: () => read(tiered),
