@@ -4,13 +4,16 @@
  */
 import { spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
+import { mkdtempDisposableSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { JAVA } from '../../rig/jdk.ts'
 import { prepareJava } from '../../rig/toolchains.ts'
 
 export interface ToolJob {
   readonly bootstrap: string
-  /** Client settings for TLS, each as `NAME=VALUE`. */
+  /** Client settings for TLS and SASL, each as `NAME=VALUE`. */
   readonly properties: readonly string[]
   readonly topic: string
   readonly records: number
@@ -46,14 +49,15 @@ let jvm: Promise<RunTool> | undefined
 
 async function runTool(tool: string, job: ToolJob, flags: readonly string[]): Promise<string> {
   jvm ??= startJvm()
-  return (await jvm)([
+  // The producer's flag for one setting rejects a value that contains '='.
+  using folder = mkdtempDisposableSync(join(tmpdir(), 'odradek-perf-tools-'))
+  const file = join(folder.path, 'client.properties')
+  writeFileSync(file, job.properties.join('\n'))
+  const run = await jvm
+  return await run([
     tool,
-    ...['--bootstrap-server', job.bootstrap, '--topic', job.topic],
+    ...['--bootstrap-server', job.bootstrap, '--command-config', file, '--topic', job.topic],
     ...['--num-records', String(job.records), ...flags],
-    // The producer takes all settings after one flag, and the consumer takes a flag for each.
-    ...job.properties.flatMap((property, at) =>
-      tool === 'consumer' || at === 0 ? ['--command-property', property] : [property],
-    ),
   ])
 }
 

@@ -10,7 +10,7 @@ import {
   type Results,
 } from '../harness/benchmark.ts'
 import { flushPageCache } from '../harness/page-cache.ts'
-import { type ClientAccess, startWithTls } from '../harness/tls-cluster.ts'
+import { type ClientAccess, startSecure } from '../harness/tls-cluster.ts'
 import { compilingShare, usageOf, warmUpServers } from '../harness/warm-up.ts'
 import { makeReplicatedTopic } from './failover.ts'
 
@@ -89,5 +89,7 @@ function perfTools(name: string, start: typeof startPlain): Benchmark {
 
 export const PERF_TOOLS_BENCHMARKS: readonly Benchmark[] = [
   perfTools('perf-tools-plaintext', startPlain),
-  perfTools('perf-tools-tls', (options) => startWithTls(withProperties(options))),
+  perfTools('perf-tools-tls', (options) =>
+    startSecure(withProperties(options), [PRODUCED.topic, CONSUMED.topic]),
+  ),
 ]
