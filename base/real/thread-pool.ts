@@ -1,9 +1,9 @@
 /** Runs work on worker threads, which start on demand and end when they are idle. */
-import { availableParallelism } from 'node:os'
 import { Worker } from 'node:worker_threads'
 import { messageOf } from '../errors.ts'
 import type { Logger } from '../logger.ts'
 import type { Work, Workers } from '../workers.ts'
+import { usableCores } from './cores.ts'
 import { systemText } from './system-text.ts'
 
 interface Job {
@@ -111,7 +111,7 @@ export class ThreadPool implements Workers {
   }
 
   #countMax(): number {
-    this.#affordable ??= Math.min(availableParallelism(), affordableThreads())
+    this.#affordable ??= Math.min(usableCores(), affordableThreads())
     return Math.min(this.#threadsMax(), this.#affordable)
   }
 

@@ -3,11 +3,11 @@
  * it enforces every limit and makes every decision about a peer. See decision 78.
  */
 import type net from 'node:net'
-import { availableParallelism } from 'node:os'
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from 'node:worker_threads'
 import { assert } from '../../assert.ts'
 import { messageOf } from '../../errors.ts'
 import type { NetworkThreadsPort, ThreadLoad } from '../../network.ts'
+import { usableCores } from '../cores.ts'
 import {
   localSockets,
   type Opening,
@@ -88,8 +88,7 @@ export class NetworkThreads implements Sockets, NetworkThreadsPort {
   constructor(options: NetworkThreadsOptions) {
     this.#options = options
     this.#machine = options.machine ?? {
-      // This counts the CPU limit of a container.
-      cores: availableParallelism(),
+      cores: usableCores(),
       affordable: affordableThreads(),
       platform: process.platform,
     }
