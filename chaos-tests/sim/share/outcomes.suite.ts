@@ -48,11 +48,11 @@ describe('chaos-tests/sim: the outcomes of jobs', () => {
     assert.equal((await q.counts()).failed, 1)
   })
 
-  scenario('fails a job whose worker has no codec, or whose result is too large', async (all) => {
+  scenario('gives no result without a codec, and fails a job whose result is too large', async (all) => {
     const q = await open(all)
     const plain = await new SimQueue(all, 'jobs').work({}, () => {})
     await all.ask(q.add('job', { id: 'a' }))
-    assert.match(await all.ask(q.outcome('a')), /^failed: .*no result codec/)
+    assert.equal(await all.ask(q.outcome('a')), 'completed: null')
     await plain.close()
     await q.work({}, () => 'x'.repeat(2_000_000))
     await all.ask(q.add('job', { id: 'b' }))
