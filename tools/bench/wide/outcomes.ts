@@ -11,16 +11,11 @@ import { type Redis, startRedis } from '../../rig/redis.ts'
 import { ServerGroup } from '../../rig/server-group.ts'
 import { prepareBullmq } from '../../rig/toolchains.ts'
 import { spread } from '../harness/measure.ts'
+import { type Job, type JobInput, LARGE_JOBS, SMALL_JOBS } from './jobs.ts'
 import type { Row, Rows, Side } from './rows.ts'
 
-const TEXT = 'x'.repeat(80)
 const CALLERS = 100
 const KEEP_SECONDS = 3600
-
-interface Job {
-  readonly id: number
-  readonly text: string
-}
 
 interface Closable {
   close(): Promise<void>
@@ -28,7 +23,7 @@ interface Closable {
 
 interface Service extends AsyncDisposable {
   /** Adds a job, and resolves with its result. */
-  call(job: Job): Promise<unknown>
+  call(job: Job, key: string | undefined): Promise<unknown>
 }
 
 /** The parts of BullMQ that are used here. */
@@ -48,8 +43,8 @@ async function openOurs(brokers: string): Promise<Service> {
   const jobs = queue('bench-outcomes', json<Job>(), options)
   await jobs.work({ concurrency: CALLERS }, (job) => job)
   return {
-    async call(job) {
-      const outcome = await jobs.outcome((await jobs.add(job)).id)
+    async call(job, key) {
+      const outcome = await jobs.outcome((await jobs.add(job, { key })).id)
       return outcome.status === 'completed' && outcome.result
     },
     [Symbol.asyncDispose]: () => jobs.close(),
@@ -66,7 +61,7 @@ async function openPeer(bullmq: Bullmq, { address: connection }: Redis): Promise
   for (const one of [jobs, events]) setMaxListeners(0, one as unknown as EventEmitter)
   await events.waitUntilReady()
   return {
-    call: async (job) => (await jobs.add('job', job)).waitUntilFinished(events),
+    call: async (job, key = 'job') => (await jobs.add(key, job)).waitUntilFinished(events),
     async [Symbol.asyncDispose]() {
       await Promise.all([worker, events, jobs].map((one) => one.close()))
     },
@@ -74,14 +69,19 @@ async function openPeer(bullmq: Bullmq, { address: connection }: Redis): Promise
 }
 
 /** Returns the time that each call took. */
-async function callAll(service: Service, count: number, callers: number): Promise<number[]> {
+async function callAll(
+  service: Service,
+  input: JobInput,
+  count: number,
+  callers: number,
+): Promise<number[]> {
   const timesMs: number[] = []
   let next = 0
   const caller = async () => {
     while (next < count) {
-      const job = { id: next++, text: TEXT }
+      const job = input.jobAt(next++)
       const startMs = performance.now()
-      const result = await service.call(job)
+      const result = await service.call(job, input.keyAt(job.id))
       timesMs.push(performance.now() - startMs)
       assert.equal((result as Job).id, job.id)
     }
@@ -100,21 +100,23 @@ export const outcomeRows: Rows = async function* ({ target, isShort }) {
     ours: () => run(ours),
     peer: () => run(peer),
   })
-  const [few, many] = isShort ? [20, 200] : [1000, 20_000]
-  yield {
-    name: `outcomes, three nodes, ${many} jobs of ${CALLERS} callers, BullMQ`,
-    clock: 'elapsed',
-    rounds: 3,
-    ...sides((service) => callAll(service, many, CALLERS)),
-  }
-  let mediansMs = 0
-  yield {
-    name: 'outcomes, three nodes, p50 of one job at a time, BullMQ',
-    clock: () => mediansMs,
-    rounds: 5,
-    ...sides(async (service) => {
-      const { median } = spread(await callAll(service, few, 1))
-      mediansMs += median
-    }),
+  for (const input of [SMALL_JOBS, LARGE_JOBS]) {
+    const [few, many] = (isShort ? [20, 200] : [1000, 20_000]).map((all) => all * input.share)
+    yield {
+      name: `outcomes, three nodes, ${many} jobs of ${CALLERS} callers, ${input.name}, BullMQ`,
+      clock: 'elapsed',
+      rounds: 3,
+      ...sides((service) => callAll(service, input, many!, CALLERS)),
+    }
+    let mediansMs = 0
+    yield {
+      name: `outcomes, three nodes, p50 of one job at a time, ${input.name}, BullMQ`,
+      clock: () => mediansMs,
+      rounds: 5,
+      ...sides(async (service) => {
+        const { median } = spread(await callAll(service, input, few!, 1))
+        mediansMs += median
+      }),
+    }
   }
 }

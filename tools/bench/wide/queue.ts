@@ -11,16 +11,10 @@ import { type Redis, startRedis } from '../../rig/redis.ts'
 import { ServerGroup } from '../../rig/server-group.ts'
 import { prepareBullmq } from '../../rig/toolchains.ts'
 import { DISTRIBUTIONS, type KeyOf } from '../cluster/queue.ts'
+import { type Job, type JobInput, LARGE_JOBS, SMALL_JOBS } from './jobs.ts'
 import type { Row, Rows } from './rows.ts'
 
-const TEXT = 'x'.repeat(80)
 const ADDED_TOGETHER = 1000
-const NO_KEY: KeyOf = () => undefined
-
-interface Job {
-  readonly id: number
-  readonly text: string
-}
 
 interface Closable {
   close(): Promise<void>
@@ -28,7 +22,7 @@ interface Closable {
 
 /** What the rows need of either queue. Adding returns the positions that the server assigned. */
 interface Jobs extends Closable {
-  add(job: Job): Promise<unknown>
+  add(job: Job, key: string | undefined): Promise<unknown>
   addAll(jobs: readonly { job: Job; key: string | undefined }[]): Promise<unknown[]>
   work(concurrency: number, handler: () => unknown, onCompleted: (job: Job) => void): unknown
 }
@@ -64,7 +58,7 @@ function openPeer({ Queue, Worker }: Bullmq, { address: connection }: Redis, nam
   const jobs = new Queue(name, { connection })
   const opened: Closable[] = [jobs]
   return {
-    add: async (job) => (await jobs.add('job', job)).id,
+    add: async (job, key = 'job') => (await jobs.add(key, job)).id,
     async addAll(all) {
       const added = await jobs.addBulk(
         all.map(({ job, key = 'job' }) => ({ name: key, data: job })),
@@ -81,12 +75,17 @@ function openPeer({ Queue, Worker }: Bullmq, { address: connection }: Redis, nam
   }
 }
 
-async function fill(jobs: Jobs, count: number, keyOf: KeyOf): Promise<void> {
+async function fill(
+  jobs: Jobs,
+  count: number,
+  { jobAt, keyAt }: JobInput,
+  keyOf: KeyOf = keyAt,
+): Promise<void> {
   const random = new SimRandom('queue')
   const positions = new Set()
   for (let from = 0; from < count; from += ADDED_TOGETHER) {
     const ids = Array.from({ length: Math.min(ADDED_TOGETHER, count - from) }, (_, at) => from + at)
-    const all = ids.map((id) => ({ job: { id, text: TEXT }, key: keyOf(id, random) }))
+    const all = ids.map((id) => ({ job: jobAt(id), key: keyOf(id, random) }))
     for (const position of await jobs.addAll(all)) positions.add(position)
   }
   assert.equal(positions.size, count)
@@ -96,28 +95,30 @@ async function fill(jobs: Jobs, count: number, keyOf: KeyOf): Promise<void> {
 type Task = (jobs: Jobs, reopen: () => Promise<Jobs>) => Promise<() => Promise<unknown>>
 
 const awaitedAdds =
-  (count: number): Task =>
+  (count: number, input: JobInput): Task =>
   async (jobs) => {
-    await fill(jobs, 1, NO_KEY)
+    await fill(jobs, 1, input)
     return async () => {
       const positions = new Set()
-      for (let id = 0; id < count; id++) positions.add(await jobs.add({ id, text: TEXT }))
+      for (let id = 0; id < count; id++) {
+        positions.add(await jobs.add(input.jobAt(id), input.keyAt(id)))
+      }
       assert.equal(positions.size, count)
     }
   }
 
 const bulkAdd =
-  (count: number): Task =>
+  (count: number, input: JobInput): Task =>
   async (jobs) => {
-    await fill(jobs, 1, NO_KEY)
-    return () => fill(jobs, count, NO_KEY)
+    await fill(jobs, 1, input)
+    return () => fill(jobs, count, input)
   }
 
 /** The time runs from the start of the first job until the end of each is confirmed. */
 const drain =
-  (count: number, concurrency: number, keyOf: KeyOf): Task =>
+  (count: number, concurrency: number, input: JobInput, keyOf?: KeyOf): Task =>
   async (jobs) => {
-    await fill(jobs, count, keyOf)
+    await fill(jobs, count, input, keyOf)
     const [started, gate, done] = [0, 1, 2].map(() => Promise.withResolvers<void>())
     const completed = new Set<number>()
     const handler = () => {
@@ -134,12 +135,34 @@ const drain =
     }
   }
 
+/** Each job is added as soon as the one before it has reached the handler of an idle worker. */
+const addToHandler =
+  (count: number, input: JobInput): Task =>
+  async (jobs) => {
+    let onStarted = () => {}
+    await jobs.work(
+      1,
+      () => onStarted(),
+      () => {},
+    )
+    const pass = (id: number) => {
+      const started = new Promise<void>((resolve) => {
+        onStarted = resolve
+      })
+      return Promise.all([jobs.add(input.jobAt(id), input.keyAt(id)), started])
+    }
+    await pass(count)
+    return async () => {
+      for (let id = 0; id < count; id++) await pass(id)
+    }
+  }
+
 /** A queue that is `isUsed` has had a worker before, as after a deploy. */
 const firstJob =
-  (isUsed: boolean): Task =>
+  (isUsed: boolean, backlog: number, input: JobInput): Task =>
   async (jobs, reopen) => {
-    if (isUsed) await (await drain(1, 1, NO_KEY)(jobs, reopen))()
-    await fill(isUsed ? await reopen() : jobs, 1, NO_KEY)
+    if (isUsed) await (await drain(1, 1, input)(jobs, reopen))()
+    await fill(isUsed ? await reopen() : jobs, backlog, input)
     const fresh = await reopen()
     return () => {
       const { promise, resolve } = Promise.withResolvers<void>()
@@ -178,17 +201,24 @@ export const queueRows: Rows = async function* ({ target, isShort }) {
   for (const count of [1, 3]) {
     await using group = await ServerGroup.start({ ...target.options, count })
     await using _jobs = { [Symbol.asyncDispose]: async () => jobs?.close() }
-    if (count === 1) {
-      yield rowOf(group, `${few} awaited adds`, awaitedAdds(few))
-      yield rowOf(group, `bulk add of ${many}`, bulkAdd(many), 3)
-      yield rowOf(group, `${few} jobs at a concurrency of 1`, drain(few, 1, NO_KEY))
-      yield rowOf(group, 'first job of a new queue', firstJob(false))
-      yield rowOf(group, 'first job of a restarted worker', firstJob(true))
-      continue
-    }
-    for (const [shape, keyOf] of DISTRIBUTIONS) {
-      const name = `three nodes, concurrency of 100, ${shape}`
-      yield rowOf(group, name, drain(many, 100, keyOf), 3)
+    for (const input of [SMALL_JOBS, LARGE_JOBS]) {
+      const row = (name: string, task: Task, rounds?: number) =>
+        rowOf(group, `${name}, ${input.name}`, task, rounds)
+      const [some, all] = [few * input.share, many * input.share]
+      if (count === 3) {
+        const shapes = input === SMALL_JOBS ? DISTRIBUTIONS : [['tenants', input.keyAt] as const]
+        for (const [shape, keyOf] of shapes) {
+          yield row(`three nodes, concurrency of 100, ${shape}`, drain(all, 100, input, keyOf), 3)
+        }
+        continue
+      }
+      const backlog = input === SMALL_JOBS ? 1 : some
+      yield row(`${some} awaited adds`, awaitedAdds(some, input))
+      yield row(`bulk add of ${all}`, bulkAdd(all, input), 3)
+      yield row(`${some} jobs at a concurrency of 1`, drain(some, 1, input))
+      yield row(`${some} times from add to the handler`, addToHandler(some, input))
+      yield row(`first job of ${backlog} in a new queue`, firstJob(false, backlog, input))
+      yield row(`first job of ${backlog} after a restart`, firstJob(true, backlog, input))
     }
   }
 }
