@@ -25,8 +25,9 @@ import {
   featureLevelOf,
   knowsQueues,
   type QueueSettings,
-  readQueueSettings,
+  queueSettingsOf,
   sharingOf,
+  startOffsetsOf,
   untilApplied,
   writeQueueSettings,
 } from '../client/admin/queue-settings.ts'
@@ -34,6 +35,7 @@ import { declareTopic } from '../client/admin/queues.ts'
 import { once, remoteRequests } from '../client/admin/requests.ts'
 import {
   type Configs,
+  type ConfigValue,
   createTopic,
   readConfigs,
   topicExists,
@@ -78,6 +80,8 @@ export interface BrokerSupport {
 interface Found {
   readonly cluster: Cluster
   readonly current: QueueSettings
+  /** The settings of the whole group, with their sources. */
+  readonly ofGroup: ReadonlyMap<string, ConfigValue>
   /** Whether the group has other queues, whose settings must not change. */
   readonly isShared: boolean
   /** Whether the group's settings were made for another queue, and this one can have its own. */
@@ -165,7 +169,7 @@ export async function prepareGroup<T>(cluster: Cluster, asked: Plan<T>, log: Log
   const isForeign = (name: string) => found.isJoining && !own.has(name)
   const hasForeignLock = asked.lockMs === undefined && isForeign(LOCK)
   const lock = hasForeignLock && (await brokerDefaultOf(remoteRequests(cluster), group, LOCK))
-  const kept = await storedOf(found, asked, isForeign)
+  const kept = storedOf(found, asked, isForeign)
   const plan = withStored({ ...asked, attempts }, kept)
   const plans = (deadLetter: string | undefined) =>
     lock
@@ -229,13 +233,8 @@ function expectKept({ whyUndeclared }: Found, { topic, group }: GroupPlan): void
 }
 
 /** Returns the settings that a worker or an administrator has given this queue. */
-async function storedOf(
-  found: Found,
-  { topic, group }: GroupPlan,
-  isForeign: (name: string) => boolean,
-) {
-  const { cluster, current, hasDeadLetters } = found
-  const ofGroup = await configs.readConfigs(remoteRequests(cluster), { group })
+function storedOf(found: Found, { topic }: GroupPlan, isForeign: (name: string) => boolean) {
+  const { current, ofGroup, hasDeadLetters } = found
   const own = topicOverridesOf(current.get(SHARE_TOPICS), topic)
   const isSet = (name: string) =>
     own.has(name) || (ofGroup.get(name)?.isOverride && !isForeign(name))
@@ -252,27 +251,32 @@ async function storedOf(
 async function findGroup(cluster: Cluster, { topic, group }: GroupPlan): Promise<Found> {
   const requests = remoteRequests(cluster)
   const source = { queue: topic, group }
-  const current = new Map(await readQueueSettings(requests, source))
-  let whyUndeclared: unknown
-  try {
+  let ofGroup = await configs.readConfigs(requests, { group })
+  const current = queueSettingsOf(ofGroup, topic)
+  const declare = async () => {
     // Of two queues that start together, at least the second one then sees the other.
-    if (current.has(SHARE_TOPICS) && (await declareQueue(requests, source, current))) {
-      for (const entry of await untilApplied(cluster, source, {})) current.set(...entry)
-    }
-  } catch (error) {
-    if (!hasCode(error, [...DENIED, ...INVALID])) throw error
-    if (hasCode(error, INVALID)) current.delete(SHARE_TOPICS)
-    whyUndeclared = error
+    if (!current.has(SHARE_TOPICS) || !(await declareQueue(requests, source, current))) return
+    for (const entry of await untilApplied(cluster, source, {})) current.set(...entry)
+    ofGroup = await configs.readConfigs(requests, { group })
   }
+  const [whyUndeclared, level = 0, started] = await Promise.all([
+    declare().catch((error: unknown) => {
+      if (!hasCode(error, [...DENIED, ...INVALID])) throw error
+      if (hasCode(error, INVALID)) current.delete(SHARE_TOPICS)
+      return error
+    }),
+    featureLevelOf(cluster, 'share.version'),
+    startOffsetsOf(requests, group),
+  ])
   // Kafka 4.4 has the setting too, but archives a job whose dead letter it cannot write.
   const isOdradek = current.has(BACKOFF)
-  const hasDeadLetters =
-    isOdradek && ((await featureLevelOf(cluster, 'share.version')) ?? 0) >= DEAD_LETTERS_LEVEL
-  const sharing = await sharingOf(requests, source, current)
+  const hasDeadLetters = isOdradek && level >= DEAD_LETTERS_LEVEL
+  const sharing = sharingOf(topic, current, started)
   const isJoining = sharing === 'joining' && current.has(SHARE_TOPICS)
   return {
     cluster,
     current,
+    ofGroup,
     hasDeadLetters,
     isShared: sharing !== 'alone',
     isJoining,

@@ -113,6 +113,7 @@ export class QueueWorker<T> {
   #stuckCount = 0
   #onProgress: (() => void) | undefined
   #closing: Promise<void> | undefined
+  #hasKeeperStarted = false
   #isAbandoned = false
   #failure: { readonly error: unknown } | undefined
   #settle: { resolve: () => void; reject: (error: unknown) => void } | undefined
@@ -131,6 +132,7 @@ export class QueueWorker<T> {
       keeper: deps.keeper,
       capacity: () => this.#capacity,
       onDeliveries: (deliveries) => {
+        this.startKeeper()
         for (const delivery of deliveries) {
           if (this.#isAbandoned) this.#giveBack(delivery.lock)
           else this.#waiting.push(delivery)
@@ -145,12 +147,16 @@ export class QueueWorker<T> {
     })
   }
 
-  get memberId(): string {
-    return this.#consumer.memberId
-  }
-
   start(): Promise<void> {
     return this.#consumer.start()
+  }
+
+  /** Runs before the first job at the latest. Any earlier, the thread's start would delay it. */
+  startKeeper(): void {
+    if (this.#hasKeeperStarted) return
+    this.#hasKeeperStarted = true
+    const body = { groupId: this.#plan.group, memberId: this.#consumer.memberId }
+    this.#deps.keeper?.set({ kind: 'locks', topic: this.#plan.topic, body })
   }
 
   /** Never rejects. The worker closes its client. */

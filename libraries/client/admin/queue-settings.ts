@@ -19,6 +19,7 @@ import { allows, groupOperations } from './authorized-operations.ts'
 import { alterConfigs, type ListChange, readConfigs } from './configs.ts'
 import { type ShareOffset, shareOffsets } from './offsets.ts'
 import { type AdminRequests, ask, once, remoteRequests, succeeded } from './requests.ts'
+import type { ConfigValue } from './types.ts'
 
 export interface QueueGroup {
   readonly queue: string
@@ -54,7 +55,14 @@ export async function readQueueSettings(
   { queue, group }: QueueGroup,
   nodeId?: number,
 ): Promise<QueueSettings> {
-  const configs = await readConfigs(requests, { group }, nodeId)
+  return queueSettingsOf(await readConfigs(requests, { group }, nodeId), queue)
+}
+
+/** `configs` are those of the queue's group. */
+export function queueSettingsOf(
+  configs: ReadonlyMap<string, ConfigValue>,
+  queue: string,
+): Map<string, string> {
   const values = [...configs].map(([name, { value }]) => [name, value ?? ''] as const)
   return new Map([...values, ...topicOverridesOf(configs.get(SHARE_TOPICS)?.value, queue)])
 }
@@ -85,12 +93,11 @@ function isDeclared(queue: string, settings: QueueSettings): boolean {
 }
 
 /** A queue is `joining` if the group has other queues, and has never read this one. */
-export async function sharingOf(
-  requests: AdminRequests,
-  { queue, group }: QueueGroup,
+export function sharingOf(
+  queue: string,
   current: QueueSettings,
-): Promise<'alone' | 'shared' | 'joining'> {
-  const started = await startOffsetsOf(requests, group)
+  started: readonly ShareOffset[],
+): 'alone' | 'shared' | 'joining' {
   const all = [...shareTopicsOf(current.get(SHARE_TOPICS)), ...started]
   if (all.every(({ topic }) => topic === queue)) return 'alone'
   return started.some(({ topic }) => topic === queue) ? 'shared' : 'joining'
