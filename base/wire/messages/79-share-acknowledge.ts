@@ -13,7 +13,12 @@ import {
   uuid,
   type Written,
 } from '../schema.ts'
-import { acknowledgementBatch, cancelledJobs, nodeEndpoint } from './shared-fields.ts'
+import {
+  acknowledgementBatch,
+  cancelledJobs,
+  deferredResults,
+  nodeEndpoint,
+} from './shared-fields.ts'
 
 const request = struct({
   groupId: nullableString({ default: null }),
@@ -50,6 +55,7 @@ const response = struct({
   }),
   nodeEndpoints: array(nodeEndpoint),
   cancelledJobs,
+  deferredResults,
 })
 
 export type ShareAcknowledgeRequest = Infer<typeof request>
