@@ -53,7 +53,7 @@ export const cancelledJobs = array(
 
 export type CancelledJobs = Infer<typeof cancelledJobs>
 
-/** Odradek's own: the results of acknowledgements that earlier responses have deferred, in order. */
+/** Odradek's own: the acknowledgement results that earlier responses have deferred, in order. */
 export const deferredResults = array(
   { topicId: uuid(), partition: int32(), errorCode: int16() },
   { tag: 10_002 },

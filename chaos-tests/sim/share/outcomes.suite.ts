@@ -48,7 +48,7 @@ describe('chaos-tests/sim: the outcomes of jobs', () => {
     assert.equal((await q.counts()).failed, 1)
   })
 
-  scenario('gives no result without a codec, and fails a job whose result is too large', async (all) => {
+  scenario('gives no result without a codec, and fails a result that is too large', async (all) => {
     const q = await open(all)
     const plain = await new SimQueue(all, 'jobs').work({}, () => {})
     await all.ask(q.add('job', { id: 'a' }))

@@ -331,7 +331,12 @@ export class LedPartition implements Flushable, DataWaiter {
   }
 
   /** Calls `reply`, possibly synchronously, once the acknowledgements are replicated or fail. */
-  acknowledge(member: Member, all: readonly Acknowledgement[], reply: Reply, mayLinger = false): void {
+  acknowledge(
+    member: Member,
+    all: readonly Acknowledgement[],
+    reply: Reply,
+    mayLinger = false,
+  ): void {
     if (member.keepsLocks) this.load()
     const phase = this.#phase
     // An unused state is unloaded again, so a retry might never find it loaded.
@@ -340,7 +345,13 @@ export class LedPartition implements Flushable, DataWaiter {
     else reply(member.keepsLocks ? LOADING : LOCKS_LOST)
   }
 
-  #decide(loaded: Loaded, member: Member, all: readonly Acknowledgement[], reply: Reply, mayLinger: boolean): void {
+  #decide(
+    loaded: Loaded,
+    member: Member,
+    all: readonly Acknowledgement[],
+    reply: Reply,
+    mayLinger: boolean,
+  ): void {
     const failure = loaded.state.acknowledge(member.memberId, all)
     this.#arm(loaded)
     if (failure !== undefined || all.every(({ type }) => type === 'renew')) {
