@@ -106,7 +106,7 @@ for (const [name, isEncrypted, ringBytes] of [
     })
 
     for (const pauses of [false, true]) {
-      it(`responds to a client that ends immediately${pauses ? ', after a pause' : ''}`, async () => {
+      it(`responds to a client that has ended${pauses ? ', after a pause' : ''}`, async () => {
         const network = networkOn(threads, isEncrypted)
         const listener = await network.listen({ host, port: 0 }, (connection) => {
           const respond = (): void => {
