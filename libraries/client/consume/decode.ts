@@ -106,9 +106,19 @@ function field(
       return decodeCopyAt(codec, bytes, start, start + length)
     return codec.decodeWithHeaders(copyOf(bytes, start, start + length), at.headers)
   } catch (cause) {
-    if (cause instanceof NotReadyError) throw cause
-    const where = `${at.topic}-${at.partition} offset ${at.offset}`
-    const text = `the ${what} at ${where} is not valid ${codec.name} (${messageOf(cause)})`
-    throw new ProcessingError(text, at, cause, 'undecodable')
+    throw decodingError(at, what, codec, cause)
   }
+}
+
+/** Returns the error to throw after a codec has thrown `cause`. */
+export function decodingError(
+  at: Pick<Envelope, 'topic' | 'partition' | 'offset'>,
+  what: 'key' | 'value',
+  codec: Codec<unknown>,
+  cause: unknown,
+): ProcessingError | NotReadyError {
+  if (cause instanceof NotReadyError) return cause
+  const where = `${at.topic}-${at.partition} offset ${at.offset}`
+  const text = `the ${what} at ${where} is not valid ${codec.name} (${messageOf(cause)})`
+  return new ProcessingError(text, at, cause, 'undecodable')
 }

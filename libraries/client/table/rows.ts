@@ -3,10 +3,10 @@ import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { UserError } from '../../../base/errors.ts'
 import { Heap } from '../../../base/heap.ts'
-import { decoded } from '../consume/decode.ts'
+import { decodingError } from '../consume/decode.ts'
 import { movedKeyError } from '../consume/key-history.ts'
 import type { ConsumedRecord } from '../fetched-batches.ts'
-import type { Codec } from '../topics/codec.ts'
+import { type Codec, decodeText } from '../topics/codec.ts'
 import { ownKeyOf, withSortedProperties } from '../topics/own-key.ts'
 import type { Topic } from '../topics/topic.ts'
 
@@ -133,12 +133,21 @@ export class Rows<K, V> {
 
   /** Decodes a row, or a deleted row's key. Throws ProcessingError. */
   decode(id: string, row: StoredRow, isDeleted = false): { key: K; value: V | null } {
-    const { partition, offset, headers } = row
-    const value = isDeleted ? null : bytesOf(row.text)
-    const topic = this.#topic.name
-    const raw = { topic, partition, offset, timestampMs: 0, key: bytesOf(id), value, headers }
-    const record = decoded(raw, this.#topic as Topic<unknown, unknown>)
-    return { key: record.key as K, value: record.value as V | null }
+    const { key, value } = this.#topic
+    return {
+      key: this.#field('key', key!, id, row),
+      value: isDeleted ? null : this.#field('value', value, row.text, row),
+    }
+  }
+
+  #field<T>(what: 'key' | 'value', codec: Codec<T>, text: string, row: StoredRow): T {
+    try {
+      return codec.decodeWithHeaders === undefined
+        ? decodeText(codec, text)
+        : codec.decodeWithHeaders(bytesOf(text), row.headers)
+    } catch (cause) {
+      throw decodingError({ ...row, topic: this.#topic.name }, what, codec, cause)
+    }
   }
 
   /** Loads the value's schema now, because a lookup cannot wait for the registry. */

@@ -27,9 +27,8 @@ export class Watcher {
   readonly wake = (): void => this.#onChange()
 
   onChange(id: string, before: StoredRow | undefined): void {
-    const reported = this.#pending.has(id) ? this.#pending.get(id) : before
+    const reported = this.#pending.getOrInsert(id, before)
     if (reported === undefined && !this.#rows().has(id)) this.#pending.delete(id)
-    else this.#pending.set(id, reported)
     this.wake()
   }
 

@@ -157,7 +157,8 @@ export function encodeText<T>(codec: Codec<T>, value: T): string {
 /** The inverse of `encodeText`. Throws like `decode`. */
 export function decodeText<T>(codec: Codec<T>, text: string): T {
   const form = readFormOf(codec.decode)
-  if (form !== undefined && !NOT_ASCII.test(text)) return parseExactJson(text, form) as T
+  if ((form !== undefined || codec.decode === decodeString) && !NOT_ASCII.test(text))
+    return (form ? parseExactJson(text, form) : text) as T
   return codec.decode(bytesOf(text))
 }
 
