@@ -5,17 +5,24 @@ import type { Measured } from './harness/benchmark.ts'
 export const HEADLINE_NODE = 26
 export const HEADLINE_SECONDS = 8
 
-type Row = readonly [label: string, benchmark: string, figure: string]
+/** A cell has the first figure with its range, and the median of the second. */
+type Row = readonly [label: string, benchmark: string, figure: string, second?: string]
 
-const perfToolRows = (name: string, suffix: string): Row[] => [
-  [`Producing records of 1,000 bytes${suffix}: MB/s`, name, 'producing 1,000 bytes: MB/s'],
-  [`Producing records of 100 bytes${suffix}: MB/s`, name, 'producing 100 bytes: MB/s'],
-  [`Consuming records of 1,000 bytes${suffix}: MB/s`, name, 'consuming 1,000 bytes: MB/s'],
-]
+const perfToolRows = (name: string, suffix: string): Row[] =>
+  [
+    ['Producing records of 1,000 bytes', 'producing 1,000 bytes'],
+    ['Producing records of 100 bytes', 'producing 100 bytes'],
+    ['Consuming records of 1,000 bytes', 'consuming 1,000 bytes'],
+  ].map(([label, run]) => [
+    `${label}${suffix}: MB/s; CPU in s/GB`,
+    name,
+    `${run}: MB/s`,
+    `${run}: CPU s/GB`,
+  ])
 
 const ROWS: readonly Row[] = [
-  ...perfToolRows('perf-tools-plaintext', ''),
-  ...perfToolRows('perf-tools-tls', ', with TLS'),
+  ...perfToolRows('perf-tools-tls', ', secure'),
+  ...perfToolRows('perf-tools-plaintext', ', plaintext'),
   [
     '20 producers and 3 groups at 1,000 records/s: p99 latency in ms',
     'delivery-services',
@@ -34,13 +41,15 @@ const rounded = (value: number): string => Number(value.toPrecision(2)).toLocale
 
 /** Returns a Markdown table of the medians and ranges. */
 export function headlineTable(results: readonly Measured[]): string {
-  const rows = ROWS.map(([label, name, figure]) => {
+  const rows = ROWS.map(([label, name, figure, second]) => {
     const cells = ['odradek', 'kafka'].map((peer) => {
       const result = results.find((one) => one.row === name && one.peer === peer)
       const found = result?.figures[figure]
       if (found === undefined) return result?.error === undefined ? 'Not measured' : 'failed'
-      if (rounded(found.min) === rounded(found.max)) return rounded(found.median)
-      return `${rounded(found.median)} (${rounded(found.min)} to ${rounded(found.max)})`
+      const [min, max] = [rounded(found.min), rounded(found.max)]
+      const range = min === max ? '' : ` (${min} to ${max})`
+      const rest = second === undefined ? '' : `; ${rounded(result!.figures[second]!.median)}`
+      return `${rounded(found.median)}${range}${rest}`
     })
     return `| ${label} | ${cells.join(' | ')} |`
   })
