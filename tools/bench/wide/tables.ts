@@ -75,11 +75,11 @@ async function* watchRows(
   const newTopic = () => topic(newTopicName(), { key: string, value: string })
   const topics = { ours: newTopic(), peer: newTopic() }
   await client.admin.createTopics(Object.values(topics), { partitions: 1, configs: COMPACTED })
-  const changes = {
+  const changes: Record<Side, AsyncIterator<{ key: unknown; value: unknown }>> = {
     ours: cleanup.use(await client.table(topics.ours)).watch(),
     peer: client.read(topics.peer)[Symbol.asyncIterator](),
   }
-  for (const one of Object.values(changes)) cleanup.defer(async () => void (await one.return?.(0)))
+  for (const one of Object.values(changes)) cleanup.defer(async () => void (await one.return?.()))
   const batches = batchesOf(shape, Date.now() - shape.records, (offset) => `key-${offset}`)
   const rows = new Map<unknown, unknown>()
   const follow = (side: Side) => {
@@ -93,8 +93,9 @@ async function* watchRows(
       assert.equal((await sent).length, 0)
     }
   }
+  const input = `${shape.records.toLocaleString('en')} changes of ${shape.valueBytes} B`
   yield {
-    name: `watch of ${shape.records.toLocaleString('en')} changes of ${shape.valueBytes} B, read into a Map`,
+    name: `watch of ${input}, read into a Map`,
     clock: 'cpu',
     rounds: 5,
     ours: follow('ours'),
