@@ -1,13 +1,18 @@
 /** Times the client beside @platformatic/kafka, both idempotent and with `acks=all`. */
 import assert from 'node:assert/strict'
+import { readFileSync, rmSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { built } from '../../../base/testing/build.ts'
+import { freePorts } from '../../../base/testing/free-ports.ts'
+import { MECHANISM } from '../../../cli/deploy/init/secure-settings.ts'
+import { prepareSecurity, secureSettings } from '../../../cli/dev/dev-security.ts'
 import type * as Client from '../../../libraries/client/client.ts'
-import { startServer } from '../../rig/processes.ts'
+import { startServer, temporaryDirectory } from '../../rig/processes.ts'
 import { preparePlatformatic } from '../../rig/toolchains.ts'
-import type { Rows } from './rows.ts'
+import type { BenchmarkContext } from '../harness/benchmark.ts'
+import type { Row, Rows } from './rows.ts'
 
 /** The published bundle, whose heartbeat thread starts faster than that of the modules. */
 const { connect, string, topic }: typeof Client = createRequire(import.meta.url)(
@@ -33,38 +38,104 @@ interface Platformatic {
 }
 
 /** The number of records, their size, and how many of them one awaited call sends. */
-const LOADS = [
-  [1000, 100, 1],
+type Load = readonly [count: number, valueBytes: number, perCall: number]
+
+const PLAIN_LOADS: readonly Load[] = [
+  [500, 100, 1],
+  [300, 10_000, 1],
   [30_000, 100, 1000],
   [300_000, 100, 1000],
   [500, 10_000, 50],
   [5000, 10_000, 50],
-] as const
+]
+const SECURE_LOADS: readonly Load[] = [
+  [60_000, 100, 1000],
+  [2000, 10_000, 50],
+]
+/** The number of clients that connect in one round, one after another. */
+const CONNECTS = 10
 
-export const clientRows: Rows = async function* ({ target, isShort }) {
+/** Returns the settings for TLS and SCRAM: those of a node, of our client and of the peer. */
+async function securityIn(folder: string) {
+  const [kafka, controller, http] = (await freePorts(3)) as [number, number, number]
+  const security = prepareSecurity(folder, [1])
+  const { user, password } = security
+  const tls = { ca: readFileSync(security.authority) }
+  const listener = `SASL_SSL://127.0.0.1:${kafka}`
+  return {
+    ports: { kafka, controller, http },
+    properties: {
+      ...secureSettings(folder, 1, security),
+      listeners: `${listener},CONTROLLER://127.0.0.1:${controller}`,
+      'advertised.listeners': listener,
+    },
+    ours: { tls, sasl: { user, password } },
+    peer: { tls, sasl: { mechanism: MECHANISM, username: user, password } },
+  }
+}
+
+export const clientRows: Rows = async function* (context) {
+  yield* rowsOfNode(context, false)
+  yield* rowsOfNode(context, true)
+}
+
+async function* rowsOfNode(
+  { target, isShort }: BenchmarkContext,
+  isSecure: boolean,
+): AsyncGenerator<Row> {
   const peer: Platformatic = createRequire(join(await preparePlatformatic(), 'package.json'))(
     '@platformatic/kafka',
   )
   await using stack = new AsyncDisposableStack()
+  const folder = temporaryDirectory('client')
+  stack.defer(() => rmSync(folder, { recursive: true }))
+  const security = isSecure ? await securityIn(folder) : undefined
   // Our client joins a group without this delay, which would be most of the peer's time.
-  const properties = { 'group.initial.rebalance.delay.ms': '0' }
-  const server = await startServer({ ...target.options, properties })
+  const properties = { ...security?.properties, 'group.initial.rebalance.delay.ms': '0' }
+  const ports = security && { ports: security.ports }
+  const server = await startServer({ ...target.options, ...ports, properties })
   stack.defer(() => server.kill().then(() => server.remove()))
-  const access = { brokers: server.bootstrap, handleSignals: false, log: () => {} }
+  const title = isSecure ? 'client with TLS and SCRAM' : 'client'
+  const access = {
+    ...security?.ours,
+    brokers: server.bootstrap,
+    handleSignals: false,
+    log: () => {},
+  }
   const client = stack.use(await connect(access))
-  const common = { clientId: 'peer', bootstrapBrokers: [server.bootstrap] }
-  const producer = new peer.Producer({
-    ...common,
-    serializers: peer.stringSerializers,
-    idempotent: true,
-  })
+  const common = { ...security?.peer, clientId: 'peer', bootstrapBrokers: [server.bootstrap] }
+  const newProducer = () =>
+    new peer.Producer({ ...common, serializers: peer.stringSerializers, idempotent: true })
+  const producer = newProducer()
   stack.defer(() => producer.close())
+
+  const greetings = topic('greetings', { key: string, value: string })
+  const greeting = { key: 'k', value: 'hello' }
+  await client.admin.createTopics([greetings], { partitions: 6 })
+  const connecting = (sendOnce: () => Promise<void>) => async () => {
+    for (let left = isShort ? 1 : CONNECTS; left > 0; left--) await sendOnce()
+  }
+  yield {
+    name: `${title}: connecting, the first send and closing, Platformatic`,
+    clock: 'elapsed',
+    rounds: 3,
+    ours: connecting(async () => {
+      await using own = await connect(access)
+      await own.send(greetings, greeting)
+    }),
+    peer: connecting(async () => {
+      const own = newProducer()
+      await own.send({ acks: -1, messages: [{ topic: greetings.name, ...greeting }] })
+      await own.close()
+    }),
+  }
+
   let serial = 0
-  for (const [most, valueBytes, perCall] of LOADS) {
+  for (const [most, valueBytes, perCall] of isSecure ? SECURE_LOADS : PLAIN_LOADS) {
     const count = isShort ? 2 * perCall : most
     const value = 'é'.padEnd(valueBytes - 1, 'abcdefghij')
     const row = (name: string) => ({
-      name: `client: ${name}, ${most.toLocaleString('en-US')} x ${valueBytes} B, Platformatic`,
+      name: `${title}: ${name}, ${most.toLocaleString('en-US')} x ${valueBytes} B, Platformatic`,
       clock: 'elapsed' as const,
       rounds: 3,
     })

@@ -32,23 +32,49 @@ const RUN_QUERY = `require(process.argv[2]).DuckDBConnection.create()
 /** Bash reads `.bashrc` if its input is a socket, which would add the same time to both sides. */
 const BASH_FLAGS = ['--norc', '-o', 'pipefail', '-c']
 
-const orderAt = (index: number) => ({
+/** Small records are flat. Half of a large one is a list of objects, and half is one long text. */
+interface Input {
+  readonly count: number
+  readonly recordBytes: 100 | 10_000
+}
+
+const INPUTS: readonly Input[] = [
+  { count: 50_000, recordBytes: 100 },
+  { count: 500_000, recordBytes: 100 },
+  { count: 10_000, recordBytes: 10_000 },
+]
+const SHORT_INPUTS: readonly Input[] = [
+  { count: RARE, recordBytes: 100 },
+  { count: 100, recordBytes: 10_000 },
+]
+const DETAILS = {
+  items: Array.from({ length: 100 }, (_, at) => ({ sku: `item-${at}`, count: at, tags: ['new'] })),
+  terms: ''.padEnd(5400, 'Goods may be returned within 30 days. '),
+}
+
+const orderAt = (index: number, { recordBytes }: Input) => ({
   id: `order-${index}`,
   customer: (31 * index) % 5003,
   city: CITIES[index % CITIES.length],
   amount: (index % 9973) / 100,
   note: index % RARE === 7 ? 'Fragile, do not ring' : 'left at the door, ring twice',
+  ...(recordBytes > 100 && DETAILS),
 })
 
-/** The input files, each with about 100 bytes on a line. */
-const LINES: Readonly<Record<string, (index: number) => string>> = {
-  text: (index) => `${index} GET /orders/${(7919 * index) % 100_003} 200 `.padEnd(99, 'abcdefghij'),
-  json: (index) => JSON.stringify(orderAt(index)),
-  keyed: (index) => `${orderAt(index).id}\t${JSON.stringify(orderAt(index))}`,
-  csv(index) {
-    const { note, ...rest } = orderAt(index)
-    const header = index === 0 ? `${Object.keys(orderAt(0))}\n` : ''
-    return `${header}${Object.values(rest)},"${note}"`
+function cellOf(value: unknown): string {
+  const text = typeof value === 'string' ? value : JSON.stringify(value)
+  return text.includes(',') ? `"${text.replaceAll('"', '""')}"` : text
+}
+
+/** The lines of each input file. */
+const LINES: Readonly<Record<string, (index: number, input: Input) => string>> = {
+  text: (index, { recordBytes }) =>
+    `${index} GET /orders/${(7919 * index) % 100_003} 200 `.padEnd(recordBytes - 1, 'abcdefghij'),
+  json: (index, input) => JSON.stringify(orderAt(index, input)),
+  keyed: (index, input) => `order-${index}\t${JSON.stringify(orderAt(index, input))}`,
+  csv(index, input) {
+    const order = orderAt(index, input)
+    return `${index === 0 ? `${Object.keys(order)}\n` : ''}${Object.values(order).map(cellOf)}`
   },
 }
 
@@ -83,8 +109,8 @@ async function startRig({ target }: BenchmarkContext) {
     /** Returns a side of a row, which runs a script and checks what it prints. */
     printing: (expected: unknown, script: string) => async () =>
       assert.equal((await run(script)).trim(), String(expected)),
-    write(name: string, count: number) {
-      const lines = Array.from({ length: count }, (_, index) => LINES[name]!(index))
+    write(name: string, input: Input) {
+      const lines = Array.from({ length: input.count }, (_, index) => LINES[name]!(index, input))
       writeFileSync(join(cwd, name), `${lines.join('\n')}\n`)
     },
     async [Symbol.asyncDispose]() {
@@ -97,23 +123,24 @@ async function startRig({ target }: BenchmarkContext) {
 
 type Rig = Awaited<ReturnType<typeof startRig>>
 
-const countsOf = ({ isShort }: BenchmarkContext) => (isShort ? [RARE] : [50_000, 500_000])
-const rowOf = (name: string, count: number, peer: string) => ({
-  name: `${name}, ${count.toLocaleString('en-US')} records, ${peer}`,
+const inputsOf = ({ isShort }: BenchmarkContext) => (isShort ? SHORT_INPUTS : INPUTS)
+const rowOf = (name: string, { count, recordBytes }: Input, peer: string) => ({
+  name: `${name}, ${count.toLocaleString('en-US')} x ${recordBytes} B, ${peer}`,
   clock: 'elapsed' as const,
-  rounds: 5,
+  rounds: 3,
 })
 
 /** Fills a topic with the lines of `keyed`, and returns its name. */
-async function ordersTopic(rig: Rig, count: number): Promise<string> {
-  const topic = `orders${count}`
-  rig.write('keyed', count)
+async function ordersTopic(rig: Rig, input: Input): Promise<string> {
+  const topic = `orders${input.count}`
+  rig.write('keyed', input)
   await rig.admin.createTopics([topic], { partitions: PARTITIONS })
   await rig.run(`${rig.kcat} -P -t ${topic} -K '\\t' <keyed`)
   return topic
 }
 
-function* produceRows(rig: Rig, count: number): Generator<Row> {
+function* produceRows(rig: Rig, input: Input): Generator<Row> {
+  const { count } = input
   const { odradek, kcat, duckDb, admin } = rig
   const asKeyed = `copy (select id, to_json(t) from read_csv('csv', all_varchar = true) t)
     to '/dev/stdout' (delimiter '\t', quote '', escape '', header false)`
@@ -137,9 +164,9 @@ function* produceRows(rig: Rig, count: number): Generator<Row> {
       count,
     )
   }
-  for (const [input, peer, options, script] of cases) {
+  for (const [format, peer, options, script] of cases) {
     yield {
-      ...rowOf(`produce of ${input}`, count, peer),
+      ...rowOf(`produce of ${format}`, input, peer),
       async prepare() {
         if (turn > 0) await admin.deleteTopics([topic()])
         turn++
@@ -160,28 +187,29 @@ export const commandRows: Rows = async function* (context) {
     ours: () => rig.run(`${odradek} topic list`),
     peer: () => rig.run(`${rig.node} empty.cjs`),
   }
-  for (const count of countsOf(context)) {
-    const topic = await ordersTopic(rig, count)
-    for (const name of ['text', 'json', 'csv']) rig.write(name, count)
-    yield* produceRows(rig, count)
+  for (const input of inputsOf(context)) {
+    const { count } = input
+    const topic = await ordersTopic(rig, input)
+    for (const name of ['text', 'json', 'csv']) rig.write(name, input)
+    yield* produceRows(rig, input)
     const [ours, peer] = [
       `${odradek} consume ${topic} --from-beginning -n ${count}`,
       `${kcat} -C ${NO_PAUSES} -t ${topic} -c ${count}`,
     ]
     yield {
-      ...rowOf('consume as lines', count, 'kcat'),
+      ...rowOf('consume as lines', input, 'kcat'),
       ours: printing(count, `${ours} | wc -l`),
       peer: printing(count, `${peer} | wc -l`),
     }
     yield {
-      ...rowOf('consume as JSON', count, 'kcat'),
+      ...rowOf('consume as JSON', input, 'kcat'),
       ours: printing(count, `${ours} -o json | wc -l`),
       peer: printing(count, `${peer} -J | wc -l`),
     }
     const query = (table: string) => `"select count(*), city, sum(amount) from ${table} group by 2"`
     const counts = CITIES.map(() => count / CITIES.length).join('\n')
     yield {
-      ...rowOf('sql with group by', count, 'DuckDB on a file'),
+      ...rowOf('sql with group by', input, 'DuckDB on a file'),
       ours: printing(counts, `${odradek} sql -o csv ${query(topic)} | tail -n +2 | cut -d, -f1`),
       peer: printing(counts, `${rig.duckDb} ${query("read_json('json')")}`),
     }
@@ -190,23 +218,30 @@ export const commandRows: Rows = async function* (context) {
 
 export const consoleRows: Rows = async function* (context) {
   await using rig = await startRig(context)
-  for (const count of countsOf(context)) {
-    const topic = await ordersTopic(rig, count)
+  for (const input of inputsOf(context)) {
+    const { count } = input
+    const topic = await ordersTopic(rig, input)
     const [url, peer] = [
       `${rig.topicsUrl}/${topic}`,
       `${rig.kcat} -C ${NO_PAUSES} -t ${topic} -c ${count}`,
     ]
-    yield {
-      ...rowOf("the console's search", count, 'kcat and grep'),
-      async ours() {
-        const events = await (await fetch(`${url}/search?text=fragile`)).text()
-        const { matches, scannedRecords } = JSON.parse(events.split('data:').at(-1)!)
-        assert.deepEqual([matches, scannedRecords], [count / RARE, count])
-      },
-      peer: rig.printing(count / RARE, `${peer} | grep -ci fragile`),
+    const rareCount = Math.ceil(count / RARE)
+    for (const [kind, query, grep] of [
+      ['text', { text: 'fragile' }, '-ci fragile'],
+      ['an expression', { filter: 'value.note contains "Fragile"' }, `-c '"note":"Fragile'`],
+    ] as const) {
+      yield {
+        ...rowOf(`the console's search by ${kind}`, input, 'kcat and grep'),
+        async ours() {
+          const events = await (await fetch(`${url}/search?${new URLSearchParams(query)}`)).text()
+          const { matches, scannedRecords } = JSON.parse(events.split('data:').at(-1)!)
+          assert.deepEqual([matches, scannedRecords], [rareCount, count])
+        },
+        peer: rig.printing(rareCount, `${peer} | grep ${grep}`),
+      }
     }
     yield {
-      ...rowOf("the console's export", count, 'kcat'),
+      ...rowOf("the console's export", input, 'kcat'),
       async ours() {
         const { headers, body } = await fetch(`${url}/export?limit=${count}`)
         assert.equal(headers.get('x-odradek-records'), String(count))
