@@ -48,7 +48,7 @@ export async function connect(options: ClientOptions): Promise<Client> {
   try {
     await interruptibly(
       host,
-      startUp(cluster, access, onWaiting, () => cluster.metadata([])),
+      startUp(cluster, access, onWaiting, async () => {}),
     )
   } catch (error) {
     await cluster.close()
