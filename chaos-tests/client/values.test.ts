@@ -4,6 +4,7 @@ import * as fc from 'fast-check'
 import * as v from 'valibot'
 import { realClock } from '../../base/real/clock.ts'
 import { shortOrLong } from '../../base/testing/test-run.ts'
+import { bufferOf } from '../../base/wire/batch/new-value.ts'
 import { csvLinesOf } from '../../cli/records/csv-lines.ts'
 import { fieldReader } from '../../cli/records/record-fields.ts'
 import { handling } from '../../libraries/client/consume/handled-value.ts'
@@ -78,7 +79,7 @@ const inConsumer: Path = (text) => {
   const row = input!.value.decode(Buffer.from(text))
   return new Promise((resolve) => {
     const send = senderOf(realClock, undefined, (_, records) => {
-      resolve(`${records[0]!.value}`)
+      resolve(String(bufferOf(records[0]!.value!)))
       return new Promise(() => {})
     })
     handling(row, () => send(out!, { key: 'k', value: copy(row) }))
@@ -98,7 +99,7 @@ const SCHEMAS = [
 async function ofCsv(text: string, type?: Parameters<typeof csvLinesOf>[1]['type']) {
   const file = [Buffer.from(text.slice('{"n":'.length, -1))]
   const all = await Array.fromAsync(csvLinesOf(file, { columns: 'n', type, notify() {} }))
-  return all.flatMap(({ lines }) => lines).join('')
+  return all.flatMap(({ lines }) => lines.map(bufferOf)).join('')
 }
 
 function schemaPaths([format, definition]: (typeof SCHEMAS)[number]): [string, Path][] {

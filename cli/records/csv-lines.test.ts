@@ -1,6 +1,7 @@
 /** Tests CSV in the forms in which spreadsheets save it, and the fields that are taken from it. */
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
+import { bufferOf } from '../../base/wire/batch/new-value.ts'
 import { parseSchema } from '../../libraries/schemas/formats.ts'
 import { type CsvOptions, csvLinesOf } from './csv-lines.ts'
 import { fieldReader } from './record-fields.ts'
@@ -13,7 +14,7 @@ async function read(file: string | Buffer, options: Partial<CsvOptions> = {}, si
   let problem = ''
   try {
     for await (const more of csvLinesOf(chunks, { notify() {}, ...options }))
-      lines.push(...more.lines)
+      lines.push(...more.lines.map(bufferOf))
   } catch (error) {
     problem = `line ${lines.length + 1}: ${(error as Error).message}`
   }
@@ -220,7 +221,7 @@ describe('cli/records/csv-lines', () => {
       await more.promise
     })()
     const lines = csvLinesOf(input, { notify: () => {} })
-    assert.match(`${(await lines.next()).value.lines}`, /"a":"1"/)
+    assert.match(`${(await lines.next()).value.lines.map(bufferOf)}`, /"a":"1"/)
     more.resolve()
     await lines.return(undefined)
   })

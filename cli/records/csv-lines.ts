@@ -1,6 +1,7 @@
 /** Converts the rows of a CSV file to JSON objects, whose properties are named by its header. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { UserError } from '../../base/errors.ts'
+import { TextBytes } from '../../base/text-bytes.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
 import { RowSplitter, type Rows } from './csv-rows.ts'
 import { decoded, type LineOptions, type Lines } from './input-lines.ts'
@@ -26,7 +27,6 @@ const DELIMITERS = [',', ';', '\t', '|']
 const HINT = /^"?sep=(.)"?$/
 const FIRST_LINE = /^((?:[^"\r\n]|"[^"]*")*)[\r\n]/
 const LINE_END = /\r\n?|\n/g
-const HAS_LINE_END = /[\r\n]/
 /** The name of the column in which pandas and R number the rows. They leave it unnamed. */
 const ROW_NUMBERS = 'column1'
 const ABOVE_HEADER = 'remove any title or comments above the header'
@@ -51,7 +51,8 @@ const DATE_WORDS = new RegExp(
 /** A title or a comment that is taken for the header shows within this many lines. */
 const TRIAL_LINES = 100
 const IDLE_MS = 1000
-const BLANK = Buffer.alloc(0)
+/** Up to this length, a loop writes a cell faster than `JSON.stringify`. */
+const LOOP_LENGTH_MAX = 64
 
 /**
  * Works like `linesOf`. A line on which no row of data begins is blank, so that lines keep their
@@ -90,9 +91,10 @@ export async function* csvLinesOf(
 class RowConverter {
   readonly #options: CsvOptions
   #names: readonly string[] | undefined
-  #jsonOf: ((cells: readonly string[]) => Buffer) | undefined
-  readonly #lines: Buffer[] = []
-  #heldBytes = 0
+  #writeRow: ReturnType<typeof jsonWriter> | undefined
+  readonly #out = new TextBytes()
+  /** Where each line ends in `#out`. */
+  readonly #ends: number[] = []
   #hasSent = false
   /** Whether an option says what the first row is. */
   #isDeclared: boolean
@@ -105,17 +107,20 @@ class RowConverter {
 
   add(cells: readonly string[]): void {
     const names = this.#names
-    const isEmpty = cells.every(isBlank) || (!this.#jsonOf && HINT.test(cells.join(',')))
-    let line: Buffer = BLANK
+    const isEmpty = cells.every(isBlank) || (!this.#writeRow && HINT.test(cells.join(',')))
+    let lineCount = 1
     if (!isEmpty && names !== undefined) {
-      this.#jsonOf ??= jsonWriter(names, cells, this.#options)
-      line = this.#jsonOf(cells)
-    } else if (!isEmpty) this.#names = this.#namesOf(cells)
-    this.#lines.push(line)
-    this.#heldBytes += line.length
-    for (const cell of cells) {
-      if (HAS_LINE_END.test(cell)) for (const _ of cell.match(LINE_END)!) this.#lines.push(BLANK)
+      this.#writeRow ??= jsonWriter(names, cells, this.#options)
+      lineCount += this.#writeRow(this.#out, cells)
+    } else {
+      if (!isEmpty) this.#names = this.#namesOf(cells)
+      lineCount += lineEndsIn(cells.join())
     }
+    for (; lineCount > 0; lineCount--) this.#ends.push(this.#out.sizeBytes)
+  }
+
+  get #heldBytes(): number {
+    return this.#ends.at(-1) ?? 0
   }
 
   #namesOf(header: readonly string[]): string[] {
@@ -134,25 +139,30 @@ class RowConverter {
 
   /** Throws UserError if the only row has been taken for a header. */
   end(): void {
-    if (this.#names === undefined || this.#jsonOf !== undefined || this.#isDeclared) return
-    this.#lines.length = 0
+    if (this.#names === undefined || this.#writeRow !== undefined || this.#isDeclared) return
+    this.#ends.length = 0
     throw new UserError(`the file has only one row, so it may be data; ${DECLARE}`)
   }
 
   /** Whether the rows are held back, because the header may still prove to be a title. */
   get isOnTrial(): boolean {
-    return !this.#hasSent && this.#lines.length < TRIAL_LINES && this.#heldBytes < HELD_BYTES_MAX
+    return !this.#hasSent && this.#ends.length < TRIAL_LINES && this.#heldBytes < HELD_BYTES_MAX
   }
 
   take(): Lines {
     this.#hasSent ||= this.#heldBytes > 0
-    return { lines: this.#lines.splice(0) }
+    const bytes = Buffer.from(this.#out.take())
+    const lines = this.#ends.splice(0).map((end, at, ends) => {
+      const start = at === 0 ? 0 : ends[at - 1]!
+      return { bytes, start, length: end - start }
+    })
+    return { lines }
   }
 
   /** Drops the rows that are held back, but keeps their lines. */
   withdraw(error: unknown): unknown {
     if (this.#heldBytes === 0 || !(error instanceof UserError)) return error
-    this.#lines.fill(BLANK)
+    this.#ends.fill(0)
     return new UserError(`${error.message}. Then send the whole file again`)
   }
 }
@@ -181,7 +191,7 @@ async function* rowsOf(
 
 /** Reads at least the first line that is not blank. */
 async function readHeader(chunks: AsyncIterator<Buffer>) {
-  for (let head = BLANK; head.length <= HEADER_BYTES_MAX;) {
+  for (let head = Buffer.alloc(0); head.length <= HEADER_BYTES_MAX;) {
     const { value, done } = await chunks.next()
     if (!done) head = Buffer.concat([head, value])
     const text = head.toString().trimStart()
@@ -194,6 +204,8 @@ async function readHeader(chunks: AsyncIterator<Buffer>) {
 }
 
 const isBlank = (cell: string): boolean => cell.trim() === ''
+
+const lineEndsIn = (text: string): number => text.match(LINE_END)?.length ?? 0
 
 const withoutQuoted = (line: string): string => line.replace(/"[^"]*"/g, '""')
 
@@ -220,31 +232,68 @@ function namesOf(cells: readonly string[], isOption: boolean): string[] {
   return names
 }
 
-/** Returns a function that converts a row. The first row shows whether the rows are numbered. */
+/**
+ * Returns a function that writes a row, and returns the number of line ends in its cells. The first
+ * row shows whether the rows are numbered.
+ */
 function jsonWriter(names: readonly string[], first: readonly string[], options: CsvOptions) {
   const isNumbered = names[0] === '' && !names.includes(ROW_NUMBERS) && /^\d+$/.test(first[0]!)
   const fields = options.type?.kind === 'record' ? options.type.fields : undefined
   const columns = (isNumbered ? names.with(0, ROW_NUMBERS) : names).map((name) =>
-    name === '' ? undefined : { label: `${JSON.stringify(name)}:`, type: fields?.get(name) },
+    name === ''
+      ? undefined
+      : { label: Buffer.from(`${JSON.stringify(name)}:`), type: fields?.get(name) },
   )
   const firstColumn = isNumbered && fields?.has(ROW_NUMBERS) === false ? 1 : 0
-  return (cells: readonly string[]): Buffer => {
+  return (out: TextBytes, cells: readonly string[]): number => {
     checkRow(names, cells, options)
-    let properties = ''
-    for (let at = firstColumn; at < cells.length; at++) {
-      const [cell, column] = [cells[at]!, columns[at]]
-      if (column === undefined) {
-        if (isBlank(cell)) continue
-        if (options.columns !== undefined) throw misfit(`column ${at + 1} has no name`)
-        const advice = `name the column, ${ABOVE_HEADER}, or quote cells that contain the delimiter`
-        throw new UserError(`column ${at + 1} has a value, but no name in the header; ${advice}`)
+    out.byte(0x7b /* { */)
+    const start = out.sizeBytes
+    let lineEnds = 0
+    for (let at = 0; at < cells.length; at++) {
+      const cell = cells[at]!
+      const column = columns[at]
+      if (column === undefined || at < firstColumn) {
+        if (at >= firstColumn && !isBlank(cell)) throw unnamed(at, options)
+        lineEnds += lineEndsIn(cell)
+        continue
       }
+      const memberStart = out.sizeBytes
+      if (memberStart > start) out.byte(0x2c /* , */)
+      out.bytes(column.label)
+      if (column.type === undefined && cell !== options.nullMarker && writeShort(out, cell))
+        continue
       const text = cell.includes('\r') ? cell.replace(LINE_END, '\n') : cell
+      if (text.includes('\n')) lineEnds += lineEndsIn(text)
       const json = text === options.nullMarker ? 'null' : jsonOfText(text, column.type)
-      if (json !== undefined) properties += `${properties && ','}${column.label}${json}`
+      if (json === undefined) out.sizeBytes = memberStart
+      else out.text(json)
     }
-    return Buffer.from(`{${properties}}`)
+    out.byte(0x7d /* } */)
+    return lineEnds
   }
+}
+
+/** Writes a JSON string, and returns true, if the text is short ASCII that needs no escapes. */
+function writeShort(out: TextBytes, text: string): boolean {
+  if (text.length > LOOP_LENGTH_MAX) return false
+  const bytes = out.reserve(text.length + 2)
+  let to = out.sizeBytes
+  bytes[to++] = 0x22 /* " */
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at)
+    if (code < 0x20 || code >= 0x80 || code === 0x22 /* " */ || code === 0x5c /* \ */) return false
+    bytes[to++] = code
+  }
+  bytes[to++] = 0x22 /* " */
+  out.sizeBytes = to
+  return true
+}
+
+function unnamed(at: number, { columns }: CsvOptions): UserError {
+  if (columns !== undefined) return misfit(`column ${at + 1} has no name`)
+  const advice = `name the column, ${ABOVE_HEADER}, or quote cells that contain the delimiter`
+  return new UserError(`column ${at + 1} has a value, but no name in the header; ${advice}`)
 }
 
 const misfit = (problem: string) =>

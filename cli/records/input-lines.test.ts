@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict'
 import { isUtf8 } from 'node:buffer'
 import * as fc from 'fast-check'
+import { bufferOf } from '../../base/wire/batch/new-value.ts'
 import { linesOf } from './input-lines.ts'
 
 async function read(chunks: readonly Buffer[], charset?: string): Promise<Buffer[]> {
   const all: Buffer[] = []
-  for await (const { lines } of linesOf(chunks, { charset, notify: () => {} })) all.push(...lines)
+  for await (const { lines } of linesOf(chunks, { charset, notify: () => {} }))
+    all.push(...lines.map(bufferOf))
   return all
 }
 
@@ -45,7 +47,7 @@ describe('cli/records/input-lines', () => {
         const chunk = hex(`${pieces.join('')}0a`)
         for await (const { lines, isText } of linesOf([chunk], { notify: () => {} })) {
           const isPlain = (line: Buffer) => isUtf8(line) && !line.includes(0) && !line.includes(13)
-          assert.equal(isText, lines.every(isPlain))
+          assert.equal(isText, lines.map(bufferOf).every(isPlain))
         }
       }),
     )
@@ -58,7 +60,7 @@ describe('cli/records/input-lines', () => {
       [hex('fffe61000a0000d80a00')],
     ] as const) {
       const lines = linesOf([bytes], { charset, notify: () => {} })
-      assert.deepEqual((await lines.next()).value.lines, [hex('61')])
+      assert.deepEqual((await lines.next()).value.lines.map(bufferOf), [hex('61')])
       await assert.rejects(lines.next(), /not valid utf-.*--charset/)
     }
   })

@@ -6,6 +6,7 @@
 import { isUtf8 } from 'node:buffer'
 import { UserError } from '../../base/errors.ts'
 import { encodingOfBom } from '../../base/text.ts'
+import { type ByteRange, rangeOf } from '../../base/wire/batch/new-value.ts'
 
 export interface LineOptions {
   /** A charset to convert to UTF-8, or BINARY to split at LF and change nothing. */
@@ -14,7 +15,7 @@ export interface LineOptions {
 }
 
 export interface Lines {
-  readonly lines: readonly Buffer[]
+  readonly lines: readonly ByteRange[]
   /** True if all lines are known to be UTF-8 without NUL and CR, so that none needs a check. */
   readonly isText?: boolean
 }
@@ -46,7 +47,7 @@ export async function* linesOf(input: Chunks, options: LineOptions): AsyncGenera
   for await (const chunk of isBinary ? input : decoded(input, options)) {
     const end = chunk.lastIndexOf(LF) + 1
     if (end > 0) {
-      const lines: Buffer[] = []
+      const lines: ByteRange[] = []
       // Only the line that began in an earlier chunk is copied.
       const start = chunk.indexOf(LF) + 1
       const pieces = [
@@ -62,15 +63,15 @@ export async function* linesOf(input: Chunks, options: LineOptions): AsyncGenera
     partBytes += chunk.length - end
     if (partBytes > RECORD_BYTES_MAX) throw new UserError(`longer than ${RECORD_BYTES_MAX} bytes`)
   }
-  if (partBytes > 0) yield { lines: [Buffer.concat(parts)] }
+  if (partBytes > 0) yield { lines: [rangeOf(Buffer.concat(parts))] }
 }
 
 /** `bytes` has only whole lines. */
-function addLines(lines: Buffer[], bytes: Buffer, keepsCr: boolean): void {
+function addLines(lines: ByteRange[], bytes: Buffer, keepsCr: boolean): void {
   for (let start = 0; start < bytes.length;) {
     const lf = bytes.indexOf(LF, start)
     const end = !keepsCr && lf > start && bytes[lf - 1] === CR ? lf - 1 : lf
-    lines.push(bytes.subarray(start, end))
+    lines.push({ bytes, start, length: end - start })
     start = lf + 1
   }
 }

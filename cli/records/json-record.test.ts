@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 import { UserError } from '../../base/errors.ts'
 import { TextBytes } from '../../base/text-bytes.ts'
+import { bufferOf, rangeOf } from '../../base/wire/batch/new-value.ts'
 import { jsonLineMeasurer, jsonLineWriter } from '../../libraries/client/record-json.ts'
 import { isFromConsume, recordOfJson } from './json-record.ts'
 
@@ -35,7 +36,8 @@ describe('cli/records/json-record', () => {
         const line = out.take()
         assert.equal(String(line), `${JSON.stringify(JSON.parse(String(line)))}\n`)
         assert.ok(isFromConsume(line))
-        assert.deepEqual(recordOfJson(line), record)
+        const read = recordOfJson(rangeOf(line), false)
+        assert.deepEqual({ ...read, value: read.value && bufferOf(read.value) }, record)
         jsonLineMeasurer('t', record.partition)(out, { ...record, offset: 7 })
         if (!isBase64) assert.equal(out.sizeBytes, line.length)
       }),
@@ -48,7 +50,9 @@ describe('cli/records/json-record', () => {
       ...['{"value":"a b","valueEncoding":"base64"}', '{"value":"00","valueEncoding":"hex"}'],
       ...['{"value":"v","partition":-1}', '{"value":"v","headers":{}}', '{"value":"\\ud800"}'],
     ]) {
-      assert.throws(() => recordOfJson(Buffer.from(line)), UserError, line)
+      assert.throws(() => recordOfJson(rangeOf(Buffer.from(line)), false), UserError, line)
     }
+    const latin1 = rangeOf(Buffer.from('{"value":"é"}', 'latin1'))
+    assert.throws(() => recordOfJson(latin1, false), UserError)
   })
 })

@@ -4,7 +4,14 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { UserError } from '../../base/errors.ts'
-import type { ProducerRecord } from '../../libraries/client/producer.ts'
+import { utf8At } from '../../base/utf8.ts'
+import {
+  type ByteRange,
+  bufferOf,
+  type NewValue,
+  sizedText,
+} from '../../base/wire/batch/new-value.ts'
+import type { OutgoingRecord } from '../../libraries/client/producer.ts'
 
 const FIELDS: readonly string[] = [
   ...['topic', 'partition', 'offset', 'timestamp'],
@@ -13,29 +20,33 @@ const FIELDS: readonly string[] = [
 const START = /^\{"topic":"[^"]+","partition":\d+,"offset":\d+,"timestamp":-?\d+,"key":/
 /** Enough for `START` with the longest topic name. */
 const START_BYTES = 400
-const LONE_SURROGATE = /\p{Surrogate}/u
 
 /** Whether a line starts exactly as those of `consume -o json` do. */
 export function isFromConsume(line: Buffer): boolean {
   return START.test(line.toString('latin1', 0, START_BYTES))
 }
 
-/** Only `value` is required, and `topic` and `offset` are ignored. Throws UserError. */
-export function recordOfJson(line: Buffer): ProducerRecord {
-  const fields = objectOf(line)
-  const unknown = Object.keys(fields).find((name) => !FIELDS.includes(name))
-  if (unknown !== undefined) {
-    throw new UserError(`unknown field '${unknown}'; the fields are ${FIELDS.join(', ')}`)
+/**
+ * Only `value` is required, and `topic` and `offset` are ignored. `isText` says that the line is
+ * known to be UTF-8. Throws UserError.
+ */
+export function recordOfJson(line: ByteRange, isText: boolean): OutgoingRecord {
+  if (!isText && !isUtf8(bufferOf(line)))
+    throw new UserError('not valid UTF-8; name the encoding with --charset')
+  const fields = objectOf(utf8At(line.bytes, line.start, line.start + line.length))
+  for (const name in fields) {
+    if (FIELDS.includes(name)) continue
+    throw new UserError(`unknown field '${name}'; the fields are ${FIELDS.join(', ')}`)
   }
   const { key = null, keyEncoding, value, valueEncoding, headers = [] } = fields
   const { partition, timestamp } = fields
   if (!Array.isArray(headers)) throw new UserError('headers must be an array')
   return {
     key: bytesOf(key, keyEncoding, 'key'),
-    value: bytesOf(value, valueEncoding, 'value'),
+    value: fieldOf(value, valueEncoding, 'value'),
     headers: headers.map(headerOf),
-    ...(partition !== undefined && { partition: integerOf(partition, 0, 'partition') }),
-    ...(timestamp !== undefined && { timestampMs: integerOf(timestamp, -1, 'timestamp') }),
+    partition: integerOf(partition, 0, 'partition'),
+    timestampMs: integerOf(timestamp, -1, 'timestamp'),
   }
 }
 
@@ -50,11 +61,10 @@ export function fromBase64(text: string, what: string): Buffer {
   return bytes
 }
 
-function objectOf(line: Buffer): Record<string, unknown> {
-  if (!isUtf8(line)) throw new UserError('not valid UTF-8; name the encoding with --charset')
+function objectOf(line: string): Record<string, unknown> {
   let parsed: unknown
   try {
-    parsed = JSON.parse(line.toString())
+    parsed = JSON.parse(line)
   } catch (error) {
     throw new UserError(`not valid JSON (${(error as Error).message})`, 1, { cause: error })
   }
@@ -72,15 +82,21 @@ function headerOf(header: unknown): { key: string; value: Buffer | null } {
 }
 
 function bytesOf(text: unknown, encoding: unknown, what: string): Buffer | null {
+  const value = fieldOf(text, encoding, what)
+  return value && bufferOf(value)
+}
+
+function fieldOf(text: unknown, encoding: unknown, what: string): NewValue | null {
   if (text === null) return null
   if (typeof text !== 'string') throw new UserError(`the ${what} must be a string or null`)
   if (encoding === 'base64') return fromBase64(text, what)
   if (encoding !== undefined) throw new UserError(`the encoding of the ${what} must be "base64"`)
-  if (LONE_SURROGATE.test(text)) throw new UserError(`the ${what} has an unpaired surrogate`)
-  return Buffer.from(text)
+  if (!text.isWellFormed()) throw new UserError(`the ${what} has an unpaired surrogate`)
+  return sizedText(text)
 }
 
-function integerOf(value: unknown, least: number, name: string): number {
+function integerOf(value: unknown, least: number, name: string): number | undefined {
+  if (value === undefined) return undefined
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= least) return value
   throw new UserError(`${name} must be an integer of at least ${least}`)
 }

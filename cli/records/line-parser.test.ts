@@ -1,9 +1,13 @@
 import assert from 'node:assert/strict'
+import { bufferOf } from '../../base/wire/batch/new-value.ts'
 import { LineParser, type RecordOptions } from './line-parser.ts'
 
 describe('cli/records/line-parser', () => {
-  const parsed = (options: RecordOptions, line: string) =>
-    new LineParser(options, () => {}).ofLine(Buffer.from(line), 1)
+  function parsed(options: RecordOptions, line: string) {
+    const range = { bytes: Buffer.from(`x:\n${line}\ny:`), start: 3, length: line.length }
+    const record = new LineParser(options, () => {}).ofLine(range, 1)
+    return record && { ...record, value: record.value && bufferOf(record.value) }
+  }
 
   it('skips a blank line wherever JSON is expected', () => {
     const forms: RecordOptions[] = [{}, { keySeparator: ':' }, { base64: true }, { input: 'text' }]
@@ -17,6 +21,8 @@ describe('cli/records/line-parser', () => {
     const keyed = { keySeparator: ':' }
     assert.throws(() => parsed(keyed, 'a'), /--key .*--null-marker/)
     assert.equal(parsed(keyed, ''), undefined)
+    const { key, value } = parsed(keyed, 'k:a:b')!
+    assert.deepEqual([key, value].map(String), ['k', 'a:b'])
     assert.equal(String(parsed({ ...keyed, key: 'k' }, 'a')?.key), 'k')
     assert.equal(parsed({ ...keyed, nullMarker: '-' }, '-:a')?.key, null)
   })

@@ -1,7 +1,13 @@
 /** Turns the lines and options of `produce` into records. */
 import { isUtf8 } from 'node:buffer'
 import { UserError } from '../../base/errors.ts'
-import type { ProducerRecord } from '../../libraries/client/producer.ts'
+import {
+  type ByteRange,
+  bufferOf,
+  type NewValue,
+  rangeOf,
+} from '../../base/wire/batch/new-value.ts'
+import type { OutgoingRecord } from '../../libraries/client/producer.ts'
 import { EXIT, int32 } from '../client/session.ts'
 import { fromBase64, isFromConsume, recordOfJson } from './json-record.ts'
 import type { FieldOptions } from './record-fields.ts'
@@ -43,7 +49,7 @@ export class LineParser {
     this.#notify = notify
     this.#separator = keySeparator === undefined ? undefined : separatorOf(keySeparator)
     this.#nullMarker = nullMarker === undefined ? undefined : Buffer.from(nullMarker)
-    this.#key = key === undefined ? null : this.#field(Buffer.from(key), 'key')
+    this.#key = key === undefined ? null : this.#keyOf(rangeOf(Buffer.from(key)))
     this.#headers = (options.header ?? []).map(headerOf)
     this.#partition = partition === undefined ? undefined : int32(partition, '--partition')
     const isForText = keySeparator !== undefined || nullMarker !== undefined || base64 === true
@@ -64,15 +70,16 @@ export class LineParser {
   }
 
   /** Returns a record with this value, and everything else from the options. */
-  ofValue(value: Buffer | null, key = this.#key): ProducerRecord {
+  ofValue(value: NewValue | null, key = this.#key): OutgoingRecord {
     return { key, value, headers: this.#headers, partition: this.#partition }
   }
 
   /** Throws UserError. */
-  ofText(line: Buffer): ProducerRecord {
+  ofText(line: ByteRange): OutgoingRecord {
     const separator = this.#separator
     // Searching for a number is faster than for a buffer of one byte.
-    const at = separator ? line.indexOf(separator.length === 1 ? separator[0]! : separator) : -1
+    const wanted = separator?.length === 1 ? separator[0] : separator
+    const at = wanted === undefined ? -1 : bufferOf(line).indexOf(wanted)
     if (at < 0) {
       if (separator !== undefined && this.#key === null) {
         const advice = 'pass --key for such lines, or write the --null-marker as their key'
@@ -80,31 +87,33 @@ export class LineParser {
       }
       return this.ofValue(this.#field(line, 'value'))
     }
-    const value = this.#field(line.subarray(at + separator!.length), 'value')
-    return this.ofValue(value, this.#field(line.subarray(0, at), 'key'))
+    const { bytes, start, length } = line
+    const skipped = at + separator!.length
+    const value = this.#field({ bytes, start: start + skipped, length: length - skipped }, 'value')
+    return this.ofValue(value, this.#keyOf({ bytes, start, length: at }))
   }
 
   /**
    * Returns undefined for a blank line where JSON or a key is expected. `isText` comes from
    * `Lines`. Throws UserError.
    */
-  ofLine(line: Buffer, number: number, isText = false): ProducerRecord | undefined {
+  ofLine(line: ByteRange, number: number, isText = false): OutgoingRecord | undefined {
     const { input, schema, keyField, timestampField } = this.#options
     if (input === 'csv') return line.length === 0 ? undefined : this.ofValue(line)
     const needsJson = this.#isJson || schema || (keyField ?? timestampField) !== undefined
-    if (needsJson && isBlank(line) && !this.#nullMarker?.equals(line)) {
+    if (needsJson && isBlank(line) && !this.#isNull(line)) {
       return undefined
     }
     if (line.length === 0 && this.#separator !== undefined && this.#key === null) return undefined
     if (this.#isJson === undefined) {
-      this.#isJson = isFromConsume(line)
+      this.#isJson = isFromConsume(bufferOf(line))
       if (this.#isJson) {
         this.#notify('copying the records of `consume -o json`; --input text sends each line as is')
       }
     }
-    if (this.#isJson) return this.#ofJson(line)
+    if (this.#isJson) return this.#ofJson(line, isText)
     if (this.#options.repartition === true) throw new UserError('--repartition needs JSON input')
-    if (!isText && this.#options.charset === undefined) this.#checkText(line, number)
+    if (!isText && this.#options.charset === undefined) this.#checkText(bufferOf(line), number)
     return this.ofText(line)
   }
 
@@ -117,8 +126,8 @@ export class LineParser {
     }
   }
 
-  #ofJson(line: Buffer): ProducerRecord {
-    const { key, value, headers = [], partition, timestampMs } = recordOfJson(line)
+  #ofJson(line: ByteRange, isText: boolean): OutgoingRecord {
+    const { key, value, headers = [], partition, timestampMs } = recordOfJson(line, isText)
     return {
       key: this.#key ?? key ?? null,
       value,
@@ -128,9 +137,18 @@ export class LineParser {
     }
   }
 
-  #field(bytes: Buffer, what: string): Buffer | null {
-    if (this.#nullMarker?.equals(bytes) === true) return null
-    return this.#options.base64 === true ? fromBase64(bytes.toString('latin1'), what) : bytes
+  #keyOf(range: ByteRange): Buffer | null {
+    const key = this.#field(range, 'key')
+    return key && bufferOf(key)
+  }
+
+  #field(range: ByteRange, what: string): NewValue | null {
+    if (this.#isNull(range)) return null
+    return this.#options.base64 ? fromBase64(bufferOf(range).toString('latin1'), what) : range
+  }
+
+  #isNull(range: ByteRange): boolean {
+    return this.#nullMarker?.length === range.length && this.#nullMarker.equals(bufferOf(range))
   }
 
   /** Reports only the first line with each problem. */
@@ -141,8 +159,8 @@ export class LineParser {
   }
 }
 
-function isBlank(line: Buffer): boolean {
-  for (let at = 0; at < line.length; at++) if (line[at]! > 0x20) return false
+function isBlank({ bytes, start, length }: ByteRange): boolean {
+  for (let at = start; at < start + length; at++) if (bytes[at]! > 0x20) return false
   return true
 }
 

@@ -9,7 +9,7 @@ import type { Clock } from '../../base/clock.ts'
 import { UserError } from '../../base/errors.ts'
 import { MESSAGE_TOO_LARGE } from '../../base/wire/errors.ts'
 import { ClientError, KafkaError } from '../../libraries/client/errors.ts'
-import { type Producer, type ProducerRecord, sizeOf } from '../../libraries/client/producer.ts'
+import { type OutgoingRecord, type Producer, sizeOf } from '../../libraries/client/producer.ts'
 import { exitCodeOf } from '../client/session.ts'
 
 /** A compressed record of this size may be rejected even though a larger one was accepted. */
@@ -33,7 +33,7 @@ export class LineSender {
   readonly #clock: Clock
   readonly #failure = Promise.withResolvers<never>()
   /** The queued lines. */
-  readonly #records: ProducerRecord[] = []
+  readonly #records: OutgoingRecord[] = []
   readonly #numbers: number[] = []
   #queuedBytes = 0
   #groupBytes = GROUP_BYTES.least
@@ -61,7 +61,7 @@ export class LineSender {
   }
 
   /** Queues a line until the next call of `ready` or `finish`. */
-  add(number: number, record: ProducerRecord): void {
+  add(number: number, record: OutgoingRecord): void {
     this.#records.push(record)
     this.#numbers.push(number)
     this.#queuedBytes += sizeOf(record) + LINE_BYTES
@@ -86,7 +86,7 @@ export class LineSender {
   }
 
   /** Throws KafkaError or ClientError. */
-  async send(records: readonly ProducerRecord[]): Promise<void> {
+  async send(records: readonly OutgoingRecord[]): Promise<void> {
     this.isWaiting = true
     try {
       await this.#producer.write(this.#topic, records)
@@ -140,7 +140,7 @@ export class LineSender {
     return { records, numbers, isFull: bytes >= this.#groupBytes }
   }
 
-  async #sendGroup(records: readonly ProducerRecord[], numbers: readonly number[]): Promise<void> {
+  async #sendGroup(records: readonly OutgoingRecord[], numbers: readonly number[]): Promise<void> {
     try {
       await this.send(records)
     } catch (error) {

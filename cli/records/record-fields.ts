@@ -1,11 +1,12 @@
 /** Takes the key and the timestamp of a record from the fields of its JSON value. */
 import { UserError } from '../../base/errors.ts'
-import type { ProducerRecord } from '../../libraries/client/producer.ts'
+import { JsonProjection } from '../../base/json-projection.ts'
+import { bufferOf, type NewValue, rangeOf } from '../../base/wire/batch/new-value.ts'
+import type { OutgoingRecord } from '../../libraries/client/producer.ts'
 import { isObject, parseJson, printJson } from '../../libraries/schemas/json-text.ts'
 import { shown } from '../../libraries/schemas/schema.ts'
 import { timeCount } from '../../libraries/schemas/times.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
-import { JsonProjection } from './json-projection.ts'
 
 export interface FieldOptions {
   readonly keyField?: string
@@ -25,25 +26,26 @@ const NUMERIC_KINDS = /^(int|long|float|double|.*timestamp.*)$/
 export function fieldReader(
   { keyField, timestampField }: FieldOptions,
   keyType?: ValueType,
-): (record: ProducerRecord) => ProducerRecord {
+): (record: OutgoingRecord) => OutgoingRecord {
   const projection = new JsonProjection((name) => name === keyField || name === timestampField)
   const keyOf = (bytes: Buffer) => {
     const json = keyType && jsonOfText(String(bytes), keyType)
     return json === undefined ? bytes : Buffer.from(json)
   }
   return ({ key = null, value, headers = [], partition, timestampMs }) => {
-    const bytes = value as Buffer | null
-    const isRead = bytes !== null && projection.read(bytes)
+    const json = value && rangeOf(value)
+    const isRead =
+      json !== null && projection.read(json.bytes, json.start, json.start + json.length)
     const textOf = (name: string) =>
-      (isRead && projection.textOf(bytes, name)) || Buffer.from(parsedField(value, name))
+      (isRead && projection.bytesOf(name)) || Buffer.from(parsedField(value, name))
     if (keyField !== undefined) key = keyOf(textOf(keyField))
     if (timestampField !== undefined) timestampMs = timeMsOf(String(textOf(timestampField)).trim())
     return { key, value, headers, partition, timestampMs }
   }
 }
 
-function parsedField(json: Uint8Array | null, name: string): string {
-  const row = json && attemptJson(() => UTF8.decode(json))
+function parsedField(json: NewValue | null, name: string): string {
+  const row = json && attemptJson(() => UTF8.decode(bufferOf(json)))
   if (!isObject(row)) throw new UserError('the value has no fields, as it is not a JSON object')
   if (!Object.hasOwn(row, name)) {
     const names = Object.keys(row).slice(0, 20).map(shown).join(', ')

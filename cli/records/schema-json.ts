@@ -1,10 +1,11 @@
 /** Converts between JSON and the schemas of a topic, for `--schema`. */
 import { messageOf, UserError } from '../../base/errors.ts'
+import { bufferOf } from '../../base/wire/batch/new-value.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { readMeaning } from '../../libraries/client/admin/topic-setting.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
-import type { ProducerRecord } from '../../libraries/client/producer.ts'
+import type { OutgoingRecord } from '../../libraries/client/producer.ts'
 import { Catalog } from '../../libraries/schemas/catalog.ts'
 import { HEADER_NAMES, type Part } from '../../libraries/schemas/framing.ts'
 import { parseJson, printJson } from '../../libraries/schemas/json-text.ts'
@@ -63,10 +64,10 @@ export async function jsonEncoder(
     throw new UserError(`subject ${subjectOf(topic, part)} has no schema; ${advice}`, EXIT.notFound)
   }
   return {
-    encode: async ({ key = null, value, ...rest }: ProducerRecord): Promise<ProducerRecord> => ({
+    encode: async ({ key = null, value, ...rest }: OutgoingRecord): Promise<OutgoingRecord> => ({
       ...rest,
       key: key && (keyVersions.length > 0 || hasType(key)) ? await encode('key', key) : key,
-      value: value && (await encode('value', value)),
+      value: value && (await encode('value', bufferOf(value))),
     }),
     typeOf: (part: Part) =>
       parts[part].valueType(part === 'value' ? options.type : undefined).catch((error) => {

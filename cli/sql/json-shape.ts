@@ -2,9 +2,9 @@
  * Infers the type of JSON values from all of them. Where values of several kinds meet, the type is
  * JSON, which changes none of them.
  */
+import type { JsonProjection } from '../../base/json-projection.ts'
 import { isObject, type JsonObject } from '../../libraries/schemas/json-text.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
-import type { JsonProjection } from '../records/json-projection.ts'
 import {
   DECIMAL_DIGITS_MAX,
   DECIMAL_SCALE_MAX,

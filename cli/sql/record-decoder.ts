@@ -3,6 +3,8 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { messageOf } from '../../base/errors.ts'
+import { JsonProjection } from '../../base/json-projection.ts'
+import { TextBytes } from '../../base/text-bytes.ts'
 import { counted } from '../../base/units.ts'
 import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
 import type { ParsedSchema } from '../../libraries/schemas/formats.ts'
@@ -19,7 +21,6 @@ import type { Decoded, Found, TopicJson } from '../../libraries/schemas/topic-js
 import { Typed, written } from '../../libraries/schemas/typed.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
 import { ForeignRegistryError, userErrorOf } from '../client/registry.ts'
-import { JsonProjection } from '../records/json-projection.ts'
 import type { FieldUsage } from './field-usage.ts'
 import { JsonShape } from './json-shape.ts'
 import { converted, fieldType, withImplied } from './schema-fields.ts'
@@ -68,6 +69,7 @@ export class RecordDecoder {
   readonly #isNamed = (name: string) => this.usage.named.has(name)
   readonly #needsValue: boolean
   readonly #projection = new JsonProjection(this.#needs)
+  readonly #projected = new TextBytes()
   #shape = new JsonShape(this.#isNamed)
   #unprojected = 0
   #unresolved: string | undefined
@@ -186,13 +188,9 @@ export class RecordDecoder {
     if (this.needsKey)
       key = decodedKey ? textOfData(decodedKey.data) : record.key && textOf(record.key)
     if (record.value === null) return { key, value: null, fields: null, isTyped: false }
-    const projection = this.#projection
-    if (!found && !this.#needsValue && --this.#unprojected < 0 && projection.read(record.value)) {
-      const { isPlain, output, length } = projection
-      if (isPlain) this.#shape.addProjected(projection)
-      else if (2 * length > record.value.length) this.#unprojected = UNPROJECTED_RECORDS
-      const fields = isPlain ? projection : this.infer(output.toString('utf8', 0, length), record)
-      return { key, value: '', fields, isTyped: false }
+    if (!found && !this.#needsValue && --this.#unprojected < 0) {
+      const fields = this.#project(record.value, record)
+      if (fields !== undefined) return { key, value: '', fields, isTyped: false }
     }
     const isFramed = !this.#sources && unframe(record.value, 'value', record.headers)
     if (isFramed && this.#framed.count++ === 0) this.#framed.first = placeOf(record)
@@ -203,6 +201,20 @@ export class RecordDecoder {
       return { key, value: this.#needsValue ? text : '', fields, isTyped: Boolean(found) }
     }
     return this.#decodedRow(record, key, found.schema!, decoded)
+  }
+
+  /** Returns undefined if the value must be parsed whole, which also learns any new names. */
+  #project(value: Buffer, place: Place): Row['fields'] | undefined {
+    const projection = this.#projection
+    if (!projection.read(value) || projection.hasNewName) return undefined
+    if (projection.isPlain) {
+      this.#shape.addProjected(projection)
+      return projection
+    }
+    projection.writeTo(this.#projected)
+    const json = this.#projected.take()
+    if (2 * json.length > value.length) this.#unprojected = UNPROJECTED_RECORDS
+    return this.infer(json.toString(), place)
   }
 
   #decodedRow(record: Place, key: string | null, schema: ParsedSchema, decoded: Decoded) {

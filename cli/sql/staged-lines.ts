@@ -41,7 +41,7 @@ export function stageLine(
   else if (fields === null || typeof fields === 'string') stageText(out, fields)
   else {
     out.byte(PLAIN_BYTE)
-    out.bytes(fields.output, 0, fields.length)
+    fields.writeTo(out)
     out.byte(SEPARATOR_BYTE)
   }
   out.text(isTyped ? '1\n' : '0\n')

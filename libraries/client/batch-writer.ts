@@ -5,6 +5,7 @@
 
 import { inTime } from '../../base/clock.ts'
 import type { Codec } from '../../base/wire/batch/compression.ts'
+import type { NewValue } from '../../base/wire/batch/new-value.ts'
 import { encodeBatch, type NewRecord } from '../../base/wire/batch/records.ts'
 import {
   MESSAGE_TOO_LARGE,
@@ -18,7 +19,7 @@ import type { Cluster, TopicOptions } from './cluster.ts'
 import { ClientError, check, deliveryTimedOut, hasCode, KafkaError } from './errors.ts'
 import { PRODUCE_CHANNEL } from './observe/channels.ts'
 import { ProduceRequests } from './produce-requests.ts'
-import type { ProducerRecord } from './producer-record.ts'
+import type { OutgoingRecord } from './producer-record.ts'
 import { isBeforeAppend, persist } from './retry.ts'
 import type { TopicView } from './topic-table.ts'
 
@@ -50,7 +51,7 @@ export interface OutgoingBatch {
   /** The ID of the topic whose partition count has placed the records. */
   readonly topicId: string
   readonly partition: number
-  readonly records: readonly ProducerRecord[]
+  readonly records: readonly OutgoingRecord[]
   /** No retry starts after this time. */
   readonly deadlineMs: number
   /** The write fails after this long, even while a request is pending. */
@@ -252,11 +253,11 @@ export class BatchWriter {
 }
 
 /** Fills in default keys and timestamps. Returns the same array if none are missing. */
-function completed(records: readonly ProducerRecord[], nowMs: number): readonly NewRecord[] {
-  const isWhole = ({ key, timestampMs }: ProducerRecord) => {
+function completed(records: readonly OutgoingRecord[], nowMs: number) {
+  const isWhole = ({ key, timestampMs }: OutgoingRecord) => {
     return key !== undefined && timestampMs !== undefined
   }
-  if (records.every(isWhole)) return records as readonly NewRecord[]
+  if (records.every(isWhole)) return records as readonly NewRecord<NewValue>[]
   return records.map(({ key = null, timestampMs = nowMs, value, headers }) => {
     return { key, value, headers, timestampMs }
   })

@@ -17,11 +17,11 @@ import { BatchWriter, type BatchWriterOptions, type OutgoingBatch } from './batc
 import type { Cluster } from './cluster.ts'
 import { ClientError, deliveryTimedOut, hasCode, KafkaError } from './errors.ts'
 import { type Partitioner, partitionForKey } from './partitioner.ts'
-import { type ProducerRecord, sizeOf } from './producer-record.ts'
+import { type OutgoingRecord, type ProducerRecord, sizeOf } from './producer-record.ts'
 import { isOfRecord, isTransient, persist } from './retry.ts'
 import type { TopicView } from './topic-table.ts'
 
-export { type ProducerRecord, sizeOf }
+export { type OutgoingRecord, type ProducerRecord, sizeOf }
 
 /** The options that can differ between topics. */
 export interface TopicOptions {
@@ -65,7 +65,7 @@ export interface Delivered {
 interface Call {
   readonly serial: number
   readonly topic: string
-  readonly records: readonly ProducerRecord[]
+  readonly records: readonly OutgoingRecord[]
   readonly partitioner: Partitioner
   readonly deadlineMs: number
   readonly sizeBytes: number
@@ -82,7 +82,7 @@ interface Call {
 
 /** `calls` and `indexes` give each record's call, and its position in that call. */
 interface Batch {
-  readonly records: ProducerRecord[]
+  readonly records: OutgoingRecord[]
   readonly calls: Call[]
   readonly indexes: number[]
   sizeBytes: number
@@ -170,14 +170,14 @@ export class Producer {
    */
   send(
     topic: string,
-    records: readonly ProducerRecord[],
+    records: readonly OutgoingRecord[],
     partitioner?: Partitioner,
   ): Promise<Delivered[]> {
     return this.#accept(topic, records, new Array<Delivered>(records.length), partitioner)
   }
 
   /** Like `send`, but returns only the offset after the last record of each partition. */
-  write(topic: string, records: readonly ProducerRecord[]): Promise<Map<number, number>> {
+  write(topic: string, records: readonly OutgoingRecord[]): Promise<Map<number, number>> {
     return this.#accept(topic, records, new Map<number, number>())
   }
 
@@ -201,7 +201,7 @@ export class Producer {
 
   #accept<R extends Call['result']>(
     topic: string,
-    records: readonly ProducerRecord[],
+    records: readonly OutgoingRecord[],
     result: R,
     partitioner = this.#options.partitioner ?? partitionForKey,
   ): Promise<R> {

@@ -32,7 +32,7 @@ import { check, hasCode, KafkaError, SendError } from './errors.ts'
 import type { ReadPosition } from './fetcher.ts'
 import { commitTopicsOf } from './group/offsets.ts'
 import { publishCommits } from './observe/channels.ts'
-import { type Delivered, Producer, type ProducerOptions, type ProducerRecord } from './producer.ts'
+import { type Delivered, type OutgoingRecord, Producer, type ProducerOptions } from './producer.ts'
 import { persist } from './retry.ts'
 
 export interface TransactionalProducerOptions extends Omit<ProducerOptions, 'acks'> {
@@ -139,12 +139,12 @@ export class TransactionalProducer {
     this.#state = 'open'
   }
 
-  send(topic: string, records: readonly ProducerRecord[]): Promise<Delivered[]> {
+  send(topic: string, records: readonly OutgoingRecord[]): Promise<Delivered[]> {
     return this.#follow(() => this.#producer.send(topic, records))
   }
 
   /** Like `send`, but returns only the offset after the last record of each partition. */
-  write(topic: string, records: readonly ProducerRecord[]): Promise<Map<number, number>> {
+  write(topic: string, records: readonly OutgoingRecord[]): Promise<Map<number, number>> {
     return this.#follow(() => this.#producer.write(topic, records))
   }
 

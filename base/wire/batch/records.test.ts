@@ -13,6 +13,7 @@ import {
 } from './batch-layout.ts'
 import { type AppendRules, BatchVerdict, checkBatch } from './batch-validation.ts'
 import { CODECS, type Codec } from './compression.ts'
+import { type NewValue, sizedText } from './new-value.ts'
 import {
   decodeBatch,
   decodeBatches,
@@ -198,6 +199,21 @@ describe('base/wire/batch/records', () => {
       baseSequence: header.baseSequence,
     })
     assert.equal(written.toString('hex'), golden.hex)
+  })
+
+  it('writes the same batch for bytes, a range of bytes and text', async () => {
+    const batchOf = (values: readonly NewValue[]) =>
+      encodeBatch(values.map((value) => ({ timestampMs: 1, key: null, value })))
+    const rangeWith = (text: string) => {
+      return { bytes: Buffer.from(`<${text}>`), start: 1, length: Buffer.byteLength(text) }
+    }
+    await fc.assert(
+      fc.property(fc.array(fc.string({ unit: 'binary' }), { minLength: 1 }), (texts) => {
+        const expected = batchOf(texts.map((text) => Buffer.from(text)))
+        assert.deepEqual(batchOf(texts.map(sizedText)), expected)
+        assert.deepEqual(batchOf(texts.map(rangeWith)), expected)
+      }),
+    )
   })
 
   it('gives each record the append time of its batch', () => {

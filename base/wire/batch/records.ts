@@ -9,6 +9,7 @@ import { assert } from '../../assert.ts'
 import { varintBytes, writeVarint } from '../../bytes.ts'
 import { crc32c } from '../../crc32c.ts'
 import { CorruptionError } from '../../errors.ts'
+import type { Utf8Buffer } from '../../utf8.ts'
 import {
   ATTRIBUTES_AT,
   attributesAt,
@@ -55,6 +56,7 @@ import {
   writeInt64,
 } from './batch-layout.ts'
 import { CODECS, type Codec, compress, DecompressionError, decompress } from './compression.ts'
+import type { NewValue } from './new-value.ts'
 import { RecordCursor } from './record-cursor.ts'
 
 /** The default limit on the decompressed size of one batch's records. */
@@ -78,10 +80,10 @@ export interface LogRecord {
   readonly headers: readonly RecordHeader[]
 }
 
-export interface NewRecord {
+export interface NewRecord<Value extends NewValue = Uint8Array> {
   readonly timestampMs: number
   readonly key: Uint8Array | null
-  readonly value: Uint8Array | null
+  readonly value: Value | null
   readonly headers?:
     | readonly { readonly key: string; readonly value: Uint8Array | null }[]
     | undefined
@@ -120,7 +122,10 @@ export interface BatchHeader {
 }
 
 /** Encodes a batch of at least one record, with consecutive offsets from `baseOffset`. */
-export function encodeBatch(records: readonly NewRecord[], options: BatchOptions = {}): Buffer {
+export function encodeBatch(
+  records: readonly NewRecord<NewValue>[],
+  options: BatchOptions = {},
+): Buffer {
   assert(records.length > 0, 'a batch has records')
   const first = records[0]!
   const baseTimestamp = first.timestampMs
@@ -159,7 +164,7 @@ export function encodeBatch(records: readonly NewRecord[], options: BatchOptions
 }
 
 /** Leaves space for the batch header in front, so that uncompressed records are copied once. */
-function encodeRecords(records: readonly NewRecord[], baseTimestamp: number): Buffer {
+function encodeRecords(records: readonly NewRecord<NewValue>[], baseTimestamp: number): Buffer {
   const bodyBytes: number[] = []
   let total = RECORDS_AT
   for (const record of records) {
@@ -176,7 +181,7 @@ function encodeRecords(records: readonly NewRecord[], baseTimestamp: number): Bu
     at = writeVarint(target, at, timestampMs - baseTimestamp)
     at = writeVarint(target, at, index)
     at = writeBytes(target, at, key)
-    at = writeBytes(target, at, value)
+    at = writeValue(target, at, value)
     at = writeVarint(target, at, headers.length)
     for (const header of headers) {
       at = writeText(target, at, header.key)
@@ -187,7 +192,11 @@ function encodeRecords(records: readonly NewRecord[], baseTimestamp: number): Bu
   return target
 }
 
-function recordBodyBytes(record: NewRecord, index: number, baseTimestamp: number): number {
+function recordBodyBytes(
+  record: NewRecord<NewValue>,
+  index: number,
+  baseTimestamp: number,
+): number {
   assert(
     Number.isSafeInteger(record.timestampMs - baseTimestamp),
     'the timestamp delta is a safe integer',
@@ -217,8 +226,16 @@ function writeText(target: Buffer, at: number, text: string): number {
   return start + text.length
 }
 
-function sizedBytes(value: Uint8Array | null): number {
+function sizedBytes(value: NewValue | null): number {
   return value === null ? 1 : varintBytes(value.length) + value.length
+}
+
+function writeValue(target: Buffer, at: number, value: NewValue | null): number {
+  if (value === null || ArrayBuffer.isView(value)) return writeBytes(target, at, value)
+  const start = writeVarint(target, at, value.length)
+  if ('text' in value)
+    return start + (target as Utf8Buffer).utf8Write(value.text, start, value.length)
+  return start + value.bytes.copy(target, start, value.start, value.start + value.length)
 }
 
 function writeBytes(target: Buffer, at: number, value: Uint8Array | null): number {

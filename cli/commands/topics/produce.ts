@@ -2,6 +2,7 @@
 import { createReadStream } from 'node:fs'
 import { type Command, Option } from 'commander'
 import { UserError } from '../../../base/errors.ts'
+import { rangeOf } from '../../../base/wire/batch/new-value.ts'
 import { keyPlacementOf } from '../../../libraries/client/admin/key-placement.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
@@ -11,7 +12,7 @@ import {
   PARTITIONERS,
   type PartitionerName,
 } from '../../../libraries/client/partitioner.ts'
-import { Producer, type ProducerRecord } from '../../../libraries/client/producer.ts'
+import { type OutgoingRecord, Producer } from '../../../libraries/client/producer.ts'
 import type { MapEntries } from '../../../libraries/schemas/schema.ts'
 import { mapEntriesOption, type RegistryOptions, registryOption } from '../../client/registry.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
@@ -169,10 +170,10 @@ async function produce(this: Command, topic: string, named: string | undefined) 
   })
 }
 
-const goesByKey = ({ key, partition }: ProducerRecord) => key != null && partition === undefined
+const goesByKey = ({ key, partition }: OutgoingRecord) => key != null && partition === undefined
 
 /** Returns the record, or a copy of a tombstone for each partition that has its key. */
-async function placed(topic: string, record: ProducerRecord, place: Sending['place']) {
+async function placed(topic: string, record: OutgoingRecord, place: Sending['place']) {
   if (!goesByKey(record)) return [record]
   const partitions = await place(record.value === null ? record.key! : undefined)
   // In another partition than its producers', a tombstone would stop the tables of the topic.
@@ -229,7 +230,7 @@ async function singleRecord(
   value: string | undefined,
   options: ProduceOptions,
   parser: LineParser,
-): Promise<ProducerRecord | undefined> {
+): Promise<OutgoingRecord | undefined> {
   const { file, tombstone, key, input, charset, repartition } = options
   if (value !== undefined) {
     if (file !== undefined || tombstone || charset !== undefined || repartition) {
@@ -239,7 +240,7 @@ async function singleRecord(
     if (input === 'csv') {
       throw new UserError(`--input csv reads standard input; write < ${value}`, EXIT.usage)
     }
-    const bytes = Buffer.from(value)
+    const bytes = rangeOf(Buffer.from(value))
     if (input !== 'json') return parser.ofText(bytes)
     const record = parser.ofLine(bytes, 1)
     if (record === undefined) throw new UserError('the value is not a JSON record', EXIT.usage)
@@ -283,7 +284,7 @@ interface Sending {
   readonly sender: LineSender
   readonly parser: LineParser
   readonly encode:
-    | ((record: ProducerRecord) => ProducerRecord | Promise<ProducerRecord>)
+    | ((record: OutgoingRecord) => OutgoingRecord | Promise<OutgoingRecord>)
     | undefined
   /** Chooses the partitioner. Returns the partitions that have a key which is to be deleted. */
   place(deletedKey?: Uint8Array): Promise<readonly number[] | undefined>

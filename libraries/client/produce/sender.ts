@@ -3,12 +3,13 @@
 import type { Clock } from '../../../base/clock.ts'
 import { UserError } from '../../../base/errors.ts'
 import { checkOptionNames, type OptionNames } from '../../../base/option-names.ts'
+import { type NewValue, sizedText } from '../../../base/wire/batch/new-value.ts'
 import { ofAttempt } from '../consume/attempt.ts'
 import { withHandledDigits } from '../consume/handled-value.ts'
 import type { Tracer } from '../observe/tracing.ts'
 import { between } from '../options/values.ts'
-import type { Delivered, ProducerRecord as Encoded } from '../producer.ts'
-import { bytesOfView } from '../topics/codec.ts'
+import type { Delivered, OutgoingRecord as Encoded } from '../producer.ts'
+import { bytesOfView, type Codec, textToEncode } from '../topics/codec.ts'
 import { expectTopic, type Topic } from '../topics/topic.ts'
 import type { ProducerRecord, Sender } from '../types.ts'
 
@@ -71,14 +72,19 @@ function encode(topic: Topic<unknown, unknown>, record: AnyRecord, nowMs: number
   }
   return {
     key: key === null ? null : encoded(topic.key!, key),
-    value: value === null ? null : encoded(topic.value, withHandledDigits(value)),
+    value: value === null ? null : encodedValue(topic.value, withHandledDigits(value)),
     headers: headers === undefined ? NO_HEADERS : headersOf(headers),
     partition: partition === undefined ? undefined : between('partition', partition, 0),
     timestampMs: between('timestampMs', timestampMs, 0, Number.MAX_SAFE_INTEGER),
   }
 }
 
-function encoded(codec: Topic<unknown, unknown>['value'], value: unknown): Uint8Array {
+function encodedValue(codec: Codec<unknown>, value: unknown): NewValue {
+  const text = textToEncode(codec, value)
+  return text === undefined ? encoded(codec, value) : sizedText(text)
+}
+
+function encoded(codec: Codec<unknown>, value: unknown): Uint8Array {
   const bytes = codec.encode(value)
   if (!ArrayBuffer.isView(bytes))
     throw new TypeError(`the codec ${codec.name} did not return bytes`)

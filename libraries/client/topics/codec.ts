@@ -146,11 +146,17 @@ export function bytesOfView(view: ArrayBufferView): Uint8Array {
     : Buffer.from(view.buffer, view.byteOffset, view.byteLength)
 }
 
+/** Returns the text whose UTF-8 `encode` would return, if the codec is plain string or JSON. */
+export function textToEncode<T>(codec: Codec<T>, value: T): string | undefined {
+  if ((codec.encode as unknown) === encodeString) return checkedString(value)
+  const form = writtenFormOf(codec.encode)
+  return form && printExactJson(value, form)
+}
+
 /** Encodes a value in the stores' format, one character per byte. ASCII JSON needs no Buffer. */
 export function encodeText<T>(codec: Codec<T>, value: T): string {
-  const form = writtenFormOf(codec.encode)
-  if (form === undefined) return textOf(codec.encode(value))
-  const text = printExactJson(value, form)
+  const text = textToEncode(codec, value)
+  if (text === undefined) return textOf(codec.encode(value))
   return NOT_ASCII.test(text) ? textOf(Buffer.from(text)) : text
 }
 
@@ -164,6 +170,7 @@ export function decodeText<T>(codec: Codec<T>, text: string): T {
 
 const NOT_ASCII = /[\u0080-\uffff]/
 const decodeString = (bytes: Buffer): string => UTF8.decode(bytes)
+const encodeString = (text: string): Buffer => Buffer.from(checkedString(text))
 const encodeJson = (value: unknown): Buffer => Buffer.from(printExactJson(value, VALUE))
 const encodeJob = (value: unknown): Buffer => Buffer.from(printExactJson(value, JOB))
 const encodeKey = (value: unknown): Buffer => Buffer.from(printExactJson(value, KEY))
@@ -192,14 +199,16 @@ function writtenFormOf(encode: unknown): JsonForm | undefined {
 /** The codec for UTF-8 strings. */
 export const string: Codec<string> = {
   name: 'string',
-  encode: (text) => {
-    // Buffer.from would accept an array, and replace half of a surrogate pair.
-    if (typeof text !== 'string')
-      throw new TypeError(`the string codec needs a string, not ${typeof text}`)
-    if (text.isWellFormed()) return Buffer.from(text)
-    throw new TypeError('the string has a lone surrogate, which UTF-8 lacks; use toWellFormed()')
-  },
+  encode: encodeString,
   decode: decodeString,
+}
+
+/** Buffer.from would accept an array, and replace half of a surrogate pair. */
+function checkedString(text: unknown): string {
+  if (typeof text !== 'string')
+    throw new TypeError(`the string codec needs a string, not ${typeof text}`)
+  if (text.isWellFormed()) return text
+  throw new TypeError('the string has a lone surrogate, which UTF-8 lacks; use toWellFormed()')
 }
 
 /** The codec for raw bytes. In streams and queues, a value shares memory with other records. */

@@ -1,15 +1,15 @@
 /**
- * Copies the members that a command needs out of a JSON object, and only validates the others. It
+ * Finds the members that a reader needs in a JSON object, and only validates the others. It
  * allocates nothing, which makes it faster than `JSON.parse`. Characters are written as their
  * codes, because the bundler turns constants into variables, which are slower.
  */
 import { isUtf8 } from 'node:buffer'
+import type { TextBytes } from './text-bytes.ts'
+import { utf8At } from './utf8.ts'
 
 const NAMES_MAX = 4096
 const NAME_BYTES_MAX = 1024
 const DEPTH_MAX = 64
-/** A loop copies this many bytes faster than a call of `Buffer.copy`. */
-const LOOP_BYTES_MAX = 64
 /** A double holds any number of this many digits. */
 const DIGITS_MAX = 15
 /** The position after text that is not JSON. No byte is there, so every later step fails too. */
@@ -29,17 +29,21 @@ interface Name {
 }
 
 export class JsonProjection {
-  /** The copied object is in output[0, length), until the next call of `read`. */
-  output = Buffer.alloc(0)
-  length = 0
-  /** The first `count` entries describe its members. A string is only '' or the start of a time. */
+  /**
+   * The first `count` entries describe the needed members of the object that was read last. A
+   * string is only '' or the start of a time, and a number has no sign.
+   */
   readonly names: string[] = []
   readonly values: unknown[] = []
   count = 0
-  /** False if some value needs a parser, and so is missing from `values`. */
+  /** False if a member spans lines, or needs a parser and so is missing from `values`. */
   isPlain = true
-  /** Where the value of each member starts and ends in the text that was read. */
+  /** Whether the object has a name that no earlier one had. */
+  hasNewName = false
+  /** Where each needed member starts, and where its value starts and ends. */
   readonly #bounds: number[] = []
+  #json: Buffer = Buffer.alloc(0)
+  #end = 0
   readonly #isNeeded: (name: string) => boolean
   readonly #known = new Map<string, Name>()
   #last: Name | undefined
@@ -51,34 +55,68 @@ export class JsonProjection {
     this.#isNeeded = isNeeded
   }
 
-  /** Returns false if the text must be parsed whole: it is invalid or deep, or has a new name. */
-  read(json: Buffer): boolean {
-    if (json[0] !== 0x7b /* { */) return false
-    if (this.output.length < json.length) this.output = Buffer.alloc(2 * json.length, '{')
-    this.length = 1
+  /** Returns false if the text must be parsed whole: it is invalid or deep, or has many names. */
+  read(json: Buffer, start = 0, end: number = json.length): boolean {
+    if (json[start] !== 0x7b /* { */) return false
+    this.#json = json
+    this.#end = end
     this.count = 0
     this.isPlain = true
+    this.hasNewName = false
     this.#isAscii = true
-    let end = this.#afterContainer(json, 0, 0)
-    while (end < json.length && isSpace(json[end]!)) end++
-    this.output[this.length++] = 0x7d /* } */
-    return end === json.length && (this.#isAscii || isUtf8(json))
+    let at = this.#afterContainer(json, start, 0)
+    while (at < end && isSpace(json[at]!)) at++
+    return at === end && (this.#isAscii || isUtf8(json.subarray(start, end)))
   }
 
   /**
-   * Returns a member of the object that was just read, as a view of it, if it is a number or a
-   * string that has characters and no escapes. Anything else needs a parser.
+   * Returns a view of a member that is a number, or a string that has characters and no escapes.
+   * Anything else needs a parser.
    */
-  textOf(json: Buffer, name: string): Buffer | undefined {
+  bytesOf(name: string): Buffer | undefined {
     let at = this.count - 1
     while (at >= 0 && this.names[at] !== name) at--
     if (at < 0) return undefined
-    const [start, end] = [this.#bounds[2 * at]!, this.#bounds[2 * at + 1]!]
+    const json = this.#json
+    const start = this.#bounds[3 * at + 1]!
+    const end = this.#bounds[3 * at + 2]!
     const first = json[start]!
     if (first === 0x2d /* - */ || isDigit(first)) return json.subarray(start, end)
     if (first !== 0x22 /* " */ || end - start === 2) return undefined
     for (let i = start; i < end; i++) if (json[i] === 0x5c /* \ */) return undefined
     return json.subarray(start + 1, end - 1)
+  }
+
+  /** Returns the needed members. `parse` gets the text of each value that needs a parser. */
+  toObject(parse: (text: string) => unknown): object {
+    const json = this.#json
+    const object: Record<string, unknown> = {}
+    for (let at = 0; at < this.count; at++) {
+      const name = this.names[at]!
+      const start = this.#bounds[3 * at + 1]!
+      const end = this.#bounds[3 * at + 2]!
+      let value = this.values[at]
+      if (typeof value === 'number' && json[start] === 0x2d /* - */) value = -value
+      else if (typeof value === 'string') {
+        const text = utf8At(json, start + 1, end - 1)
+        value = text.includes('\\') ? undefined : text
+      }
+      if (value === undefined) value = parse(utf8At(json, start, end))
+      if (name !== '__proto__') object[name] = value
+      else Object.defineProperty(object, name, { value, enumerable: true, configurable: true })
+    }
+    return object
+  }
+
+  /** Writes the needed members as an object. It has no line breaks if `isPlain` is true. */
+  writeTo(out: TextBytes): void {
+    out.byte(0x7b /* { */)
+    for (let at = 0; at < this.count; at++) {
+      const start = this.#bounds[3 * at]!
+      if (at > 0) out.byte(0x2c /* , */)
+      out.bytes(this.#json, start, this.#bounds[3 * at + 2]! - start)
+    }
+    out.byte(0x7d /* } */)
   }
 
   #afterContainer(json: Buffer, start: number, depth: number): number {
@@ -90,7 +128,7 @@ export class JsonProjection {
         closer === 0x7d /* } */
           ? this.#afterMember(json, at, depth)
           : this.#afterValue(json, at, depth)
-      if (at >= json.length) break
+      if (at >= this.#end) break
       at = afterSpace(json, at)
       if (json[at] !== 0x2c /* , */) return json[at] === closer ? at + 1 : INVALID
       at = afterSpace(json, at + 1)
@@ -107,17 +145,12 @@ export class JsonProjection {
     const valueStart = afterSpace(json, colon + 1)
     const end = this.#afterValue(json, valueStart, depth)
     if (!name?.isNeeded || end >= INVALID) return end
-    const { output } = this
-    let { length } = this
-    if (this.count > 0) output[length++] = 0x2c /* , */
-    for (let at = start; at < nameEnd; at++) output[length++] = json[at]!
-    output[length++] = 0x3a /* : */
-    if (end - valueStart > LOOP_BYTES_MAX) length += json.copy(output, length, valueStart, end)
-    else for (let at = valueStart; at < end; at++) output[length++] = json[at]!
-    this.length = length
-    this.isPlain &&= name.isPlain && this.#value !== undefined
-    this.#bounds[2 * this.count] = valueStart
-    this.#bounds[2 * this.count + 1] = end
+    // Any longer white space may be a line break.
+    const isOneLine = colon === nameEnd && (valueStart === colon + 1 || isOneSpace(json, colon + 1))
+    this.isPlain &&= name.isPlain && isOneLine && this.#value !== undefined
+    this.#bounds[3 * this.count] = start
+    this.#bounds[3 * this.count + 1] = valueStart
+    this.#bounds[3 * this.count + 2] = end
     this.names[this.count] = name.text
     this.values[this.count++] = this.#value === 0 ? magnitudeAt(json, valueStart, end) : this.#value
     return end
@@ -146,8 +179,10 @@ export class JsonProjection {
       isPlain: this.#value !== undefined,
       next: undefined,
     }
-    if (isUtf8(bytes)) this.#known.set(key, name)
-    return undefined
+    if (!isUtf8(bytes)) return undefined
+    this.#known.set(key, name)
+    this.hasNewName = true
+    return name
   }
 
   #afterValue(json: Buffer, start: number, depth: number): number {
@@ -169,7 +204,7 @@ export class JsonProjection {
   #afterString(json: Buffer, start: number): number {
     if (json[start] !== 0x22 /* " */) return INVALID
     this.#value = ''
-    for (let at = start + 1, end = json.length; at < end; at++) {
+    for (let at = start + 1, end = this.#end; at < end; at++) {
       const byte = json[at]!
       if (byte > 0x22 /* " */ && byte < 0x80 && byte !== 0x5c /* \ */) continue
       if (byte === 0x22 /* " */) {
@@ -220,6 +255,10 @@ function isDigit(byte: number): boolean {
 
 function isSpace(byte: number): boolean {
   return byte === 0x20 || byte === 0x0a || byte === 0x0d || byte === 0x09
+}
+
+function isOneSpace(json: Buffer, at: number): boolean {
+  return json[at] === 0x20 && json[at + 1]! > 0x20
 }
 
 function afterDigits(json: Buffer, start: number): number {

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { isUtf8 } from 'node:buffer'
 import * as fc from 'fast-check'
+import { JsonProjection } from '../../base/json-projection.ts'
 import { shortOrLong } from '../../base/testing/test-run.ts'
+import { TextBytes } from '../../base/text-bytes.ts'
 import { parseJson } from '../../libraries/schemas/json-text.ts'
-import { JsonShape } from '../sql/json-shape.ts'
-import { JsonProjection } from './json-projection.ts'
+import { JsonShape } from './json-shape.ts'
 
 function parsed(bytes: Buffer): object | undefined {
   try {
@@ -14,7 +15,7 @@ function parsed(bytes: Buffer): object | undefined {
   }
 }
 
-describe('cli/records/json-projection', () => {
+describe('cli/sql/json-shape, with a projection', () => {
   it('accepts what a parser accepts, and finds the same members and types', async () => {
     const names = fc.constantFrom('a', 'aaaa', 'bb', 'aé\n', 'c\x01')
     const values = fc.oneof(
@@ -28,24 +29,29 @@ describe('cli/records/json-projection', () => {
       fc.dictionary(names, values),
       fc.nat(1),
       fc.option(edit),
-      (object, indent, change) => {
+      fc.constantFrom('', '}', ' ', '"}', '1}'),
+      (object, indent, change, after) => {
         const text = Buffer.from(JSON.stringify(object, null, indent)).toString('latin1')
         const [place, removed, added] = change ?? [0, 0, '']
         const at = place % text.length
         const bytes = Buffer.from(text.slice(0, at) + added + text.slice(at + removed), 'latin1')
         const projection = new JsonProjection(isNeeded)
         const expected = parsed(bytes)
-        // Each attempt learns one name.
-        assert.equal(
-          Array.from({ length: 20 }).some(() => projection.read(bytes)),
-          expected !== undefined,
-        )
+        const source = Buffer.concat([Buffer.from('{'), bytes, Buffer.from(after)])
+        for (const _ of ['with new names', 'with known names'])
+          assert.equal(projection.read(source, 1, 1 + bytes.length), expected !== undefined)
         if (expected === undefined) return
         const needed = Object.fromEntries(
           Object.entries(expected).filter(([name]) => isNeeded(name)),
         )
-        assert.deepEqual(parsed(projection.output.subarray(0, projection.length)), needed)
+        const out = new TextBytes()
+        projection.writeTo(out)
+        const written = out.take()
+        assert.deepEqual(parsed(written), needed)
+        const members = Object.entries(JSON.parse(String(bytes))).filter(([name]) => isNeeded(name))
+        assert.deepEqual(projection.toObject(JSON.parse), Object.fromEntries(members))
         if (!projection.isPlain) return
+        assert.ok(!written.includes('\n'))
         const [ours, theirs] = [new JsonShape(isNeeded), new JsonShape(isNeeded)]
         ours.addProjected(projection)
         theirs.add(needed)
