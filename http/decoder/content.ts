@@ -1,6 +1,7 @@
 /** Decodes one key, value or header value, as far as a filter or the display needs it. */
 import { isUtf8 } from 'node:buffer'
 import { parse } from 'lossless-json'
+import type { JsonProjection } from '../../base/json-projection.ts'
 import { unframe } from '../../libraries/schemas/framing.ts'
 import { printJson } from '../../libraries/schemas/json-text.ts'
 import { fieldsOf } from '../../libraries/schemas/protobuf/wire.ts'
@@ -25,6 +26,9 @@ const JSON_ESCAPE = /\\(?:u[0-9a-fA-F]{4}|["\\/bfnrt])/g
 /** Many JSON writers escape letters such as `é`, which users still search for as letters. */
 export const unescaped = (text: string): string =>
   text.includes('\\') ? text.replace(JSON_ESCAPE, (one) => JSON.parse(`"${one}"`)) : text
+
+const parseExactly = (text: string): unknown =>
+  LONG_NUMBER.test(text) ? parse(text) : JSON.parse(text)
 
 /** Reads bytes as Kafka's Java serializers write a short, an integer or a long, or as a UUID. */
 function readingOf(bytes: Buffer): Reading | undefined {
@@ -56,16 +60,26 @@ export class Content {
   readonly #bytes: Buffer
   readonly #decoder: Decoder
   readonly #schema: Schema | undefined
+  readonly #projection: JsonProjection | undefined
   readonly notation: Notation
   /** Null if no schema applies or decoding failed. */
   #structured: Structured | null | undefined
   #json: { readonly data: unknown } | undefined
+  #isKnownText = false
   #text: string | undefined
   #failure: string | undefined
   #parseFailure: string | undefined
   #error: string | undefined
 
-  constructor(bytes: Buffer, decoder: Decoder, schema?: Schema, times?: View['times']) {
+  /** With a `projection`, `data` may lack the members of a JSON object that it does not need. */
+  constructor(
+    bytes: Buffer,
+    decoder: Decoder,
+    schema?: Schema,
+    times?: View['times'],
+    projection?: JsonProjection,
+  ) {
+    this.#projection = projection
     this.#bytes = bytes
     this.#decoder = decoder
     this.#schema = schema
@@ -76,14 +90,19 @@ export class Content {
   get data(): unknown {
     const structured = this.#decode()
     if (structured !== null) return structured.data
-    this.#json ??= { data: this.#parseJson(false) }
+    this.#json ??= { data: this.#project() ?? this.#parseJson(false) }
     return this.#json.data
+  }
+
+  /** Whether a schema or a chosen decoder has produced `data`. */
+  get isStructured(): boolean {
+    return this.#decode() !== null
   }
 
   /** Whether a schema says which fields are numbers. */
   get hasTypes(): boolean {
-    const { format, schema } = this.#decode() ?? {}
-    return schema !== undefined && format !== 'json'
+    const structured = this.#decode()
+    return structured?.schema !== undefined && structured.format !== 'json'
   }
 
   /** The text in which filters search. It includes any text that is embedded in binary data. */
@@ -107,7 +126,8 @@ export class Content {
 
   /** Whether the bytes are displayed in hex. */
   get isBinary(): boolean {
-    return this.#decode() === null && (!isUtf8(this.#bytes) || this.#bytes.includes(0))
+    if (this.#isKnownText || this.#decode() !== null) return false
+    return !isUtf8(this.#bytes) || this.#bytes.includes(0)
   }
 
   get hex(): string {
@@ -198,6 +218,20 @@ export class Content {
     return decoder !== 'text' && this.#bytes.includes(0) ? 'hex' : 'text'
   }
 
+  /** Returns undefined if only `#parseJson` can tell what the bytes are. */
+  #project(): object | undefined {
+    const bytes = this.#bytes
+    const isParsed = this.#decoder !== 'hex' && this.#decoder !== 'text'
+    if (!isParsed || bytes.length > PARSED_BYTES_MAX || !this.#projection?.read(bytes))
+      return undefined
+    this.#isKnownText = true
+    try {
+      return this.#projection.toObject(parseExactly)
+    } catch {
+      return undefined
+    }
+  }
+
   /** The strict parser also rejects duplicate keys, which a JSON viewer would hide. */
   #parseJson(isStrict: boolean): unknown {
     const decoder = this.#decoder
@@ -206,7 +240,7 @@ export class Content {
       this.#expectSmall()
       // .NET writes a byte order mark. Filters skip it, but the display shows it.
       const text = this.searchText.slice(!isStrict && this.searchText[0] === '\ufeff' ? 1 : 0)
-      return isStrict || LONG_NUMBER.test(text) ? parse(text) : JSON.parse(text)
+      return isStrict ? parse(text) : parseExactly(text)
     } catch (error) {
       this.#parseFailure ??= `Not parsed as JSON: ${messageOf(error)}`
       if (decoder === 'json') this.#error ??= `Not valid JSON: ${messageOf(error)}`

@@ -1,5 +1,6 @@
 /** Interprets a parsed filter. No part of a filter is ever compiled to JavaScript. */
 import { LosslessNumber } from 'lossless-json'
+import { JsonProjection } from '../../base/json-projection.ts'
 import { searchPatternOf } from '../../base/pattern.ts'
 import type { LogRecord } from '../../base/wire/batch/records.ts'
 import { printJson } from '../../libraries/schemas/json-text.ts'
@@ -82,6 +83,18 @@ export async function predicateOf(filter: Filter): Promise<Predicate> {
       })
     }
   }
+}
+
+/** Returns a reader of the members that a filter uses, unless it compares the whole data. */
+export function projectionOf(filter: Filter, root: Path['root']): JsonProjection | undefined {
+  const names = pathsOf(filter).flatMap((path) => (path.root === root ? [path.steps[0]] : []))
+  return names.includes(undefined) ? undefined : new JsonProjection((name) => names.includes(name))
+}
+
+function pathsOf(filter: Filter): Path[] {
+  if ('terms' in filter) return filter.terms.flatMap(pathsOf)
+  if ('term' in filter) return pathsOf(filter.term)
+  return 'path' in filter ? [filter.path] : []
 }
 
 /** Three-valued logic: an unknown term matters only if no other term decides. */
@@ -216,6 +229,10 @@ function valuesAt({ root, steps }: Path, candidate: Candidate): unknown[] {
   }
   const content = candidate[root]
   if (content === null) return steps.length === 0 ? [null] : []
+  if (steps.length > 0 && !content.isStructured) {
+    const value = fieldAt(content.data, steps, content.notation)
+    return value === undefined ? [] : [value]
+  }
   // A field matches in either notation, such as a union with or without the name of its branch.
   const notations = [content.notation, content.notation === 'json' ? 'stored' : 'json'] as const
   const found = new Set(notations.map((one) => fieldAt(content.data, steps, one)))

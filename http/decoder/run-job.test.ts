@@ -101,6 +101,31 @@ describe('http/decoder: filters', () => {
     return reply.result
   }
 
+  it('gives the same verdict from the needed members as from the whole JSON', async () => {
+    const value = fc.constantFrom(
+      ...['"é"', '"a\\n\\u00e9"', '-1.5', '1E1', '12345678901234567891', 'null', 'true', '""'],
+      ...['["é"]', '{"a": -1.5}', '01', '"open'],
+    )
+    const member = (name: string) => fc.option(value.map((one) => `"${name}": ${one}`))
+    const term = fc.tuple(
+      fc.constantFrom('value.a', 'value.a.a', 'value.b', 'value.__proto__', 'not value.a'),
+      fc.constantFrom('exists', '< 0', '> 9', '= null', 'contains "é"', '= 12345678901234567891'),
+    )
+    const terms = fc.array(term, { minLength: 1, maxLength: 2 })
+    await fc.assert(
+      fc.property(fc.tuple(member('a'), member('b')), terms, async (members, parts) => {
+        const json = `{${members.filter(Boolean)}}`
+        const filter = parts.map((one) => one.join(' ')).join(' or ')
+        // A value that starts with a space is parsed whole.
+        const results = [await resultOf(json, filter), await resultOf(` ${json}`, filter)]
+        const [projected, whole] = results.map((one) => [one.matches.length, one.unexaminedOffsets])
+        assert.deepEqual(projected, whole)
+      }),
+      { numRuns: 300 },
+    )
+    assert.equal((await resultOf('{"__proto__":1}', 'value.__proto__ = 1')).matches.length, 1)
+  })
+
   it('finds any part of what a list displays, however the JSON is spaced', async () => {
     const cases = fc.tuple(
       fc.dictionary(fc.string(), fc.jsonValue()),

@@ -9,10 +9,10 @@ import {
 } from '../../base/wire/batch/batch-layout.ts'
 import { decodeBatch, type LogRecord } from '../../base/wire/batch/records.ts'
 import { AbortedBatches } from '../../libraries/client/aborted-batches.ts'
-import type { Decoder, Excerpt, TopicRecord } from '../api/records.ts'
+import type { Excerpt, TopicRecord } from '../api/records.ts'
 import { Content, LISTED_CHARACTERS_MAX } from './content.ts'
-import { type Candidate, type Predicate, predicateOf } from './filter.ts'
-import { FilterError, parseFilter } from './filter-syntax.ts'
+import { type Candidate, predicateOf, projectionOf } from './filter.ts'
+import { type Filter, FilterError, parseFilter } from './filter-syntax.ts'
 import { type Job, type JobReply, type JobResult, type Match, RESULT_BYTES_MAX } from './jobs.ts'
 import { MatchPacker } from './packed-matches.ts'
 import type { Schemas } from './schemas.ts'
@@ -34,8 +34,7 @@ let sliced: { readonly key: string; readonly json: Buffer } | undefined
 export async function runJob(job: Job, schemas: Schemas): Promise<JobReply> {
   try {
     if (job.slice !== undefined) return { result: await slice(job, job.slice, schemas) }
-    const filter = parseFilter(job.filter, job.isText)
-    return { result: await scan(job, schemas, filter && (await predicateOf(filter))) }
+    return { result: await scan(job, schemas, parseFilter(job.filter, job.isText)) }
   } catch (error) {
     if (error instanceof FilterError) {
       return { failure: { code: 'INVALID_FILTER', message: error.message, column: error.column } }
@@ -71,15 +70,18 @@ function recordsOf({ fromOffset, toOffset, isBackward }: Job, batch: Buffer): Lo
   return isBackward ? records.reverse() : records
 }
 
-function contentReader(job: Job, schemas: Schemas, part: 'key' | 'value', decoder: Decoder) {
+function contentReader(job: Job, schemas: Schemas, part: 'key' | 'value', filter?: Filter) {
+  const decoder = job[`${part}Decoder`]
+  const projection = filter && projectionOf(filter, part)
   const usesSchema = decoder !== 'text' && decoder !== 'hex'
   const find = usesSchema ? schemas.finderOf(job, part) : undefined
   return (record: LogRecord): Content | null | Promise<Content> => {
     const bytes = record[part]
     if (bytes === null) return null
     const schema = find?.(bytes, record.headers)
-    if (!(schema instanceof Promise)) return new Content(bytes, decoder, schema, job.times)
-    return schema.then((loaded) => new Content(bytes, decoder, loaded, job.times))
+    if (!(schema instanceof Promise))
+      return new Content(bytes, decoder, schema, job.times, projection)
+    return schema.then((loaded) => new Content(bytes, decoder, loaded, job.times, projection))
   }
 }
 
@@ -94,9 +96,10 @@ async function slice(job: Job, { key, fromBytes }: NonNullable<Job['slice']>, sc
   return { ...rest, matches: [], slice: { bytes, totalBytes } }
 }
 
-async function scan(job: Job, schemas: Schemas, judge?: Predicate): Promise<JobResult> {
-  const readKey = contentReader(job, schemas, 'key', job.keyDecoder)
-  const readValue = contentReader(job, schemas, 'value', job.valueDecoder)
+async function scan(job: Job, schemas: Schemas, filter?: Filter): Promise<JobResult> {
+  const judge = filter && (await predicateOf(filter))
+  const readKey = contentReader(job, schemas, 'key', filter)
+  const readValue = contentReader(job, schemas, 'value', filter)
   const packer = packerOf(job)
   const matches: Match[] = []
   const unexaminedOffsets: number[] = []
