@@ -1,5 +1,6 @@
 /** Errors for records that cannot be processed, and the dead-letter records made from them. */
 
+import { type Codec, decodeAt } from '../client/topics/codec.ts'
 import { messageOf, UserError } from '../../base/errors.ts'
 import type { RecordHeader } from '../../base/wire/batch/records.ts'
 import { ProcessingError } from '../client/errors.ts'
@@ -43,6 +44,22 @@ export class MisplacedKey extends Error {
 export function unreadable(what: string, codec?: string, error?: unknown): Unreadable {
   if (codec === undefined) return new Unreadable(`the record has no ${what}`)
   return new Unreadable(`the ${what} is not valid ${codec} (${messageOf(error)})`, { cause: error })
+}
+
+/** Decodes a key or value. Throws Unreadable if it is missing or invalid. */
+export function decodedPart(
+  bytes: Buffer | null,
+  codec: Codec<unknown>,
+  what: string,
+  headers: readonly RecordHeader[] = [],
+): unknown {
+  if (bytes === null) throw unreadable(what)
+  try {
+    if (codec.decodeWithHeaders !== undefined) return codec.decodeWithHeaders(bytes, headers)
+    return decodeAt(codec, bytes, 0, bytes.length)
+  } catch (error) {
+    throw unreadable(what, codec.name, error)
+  }
 }
 
 /** An input record, a result or a timer that could not be processed. */

@@ -16,7 +16,7 @@ import type { Spellings } from '../stores/spellings.ts'
 import type { Store } from '../stores/store.ts'
 import type { Change } from '../stores/store-cache.ts'
 import type { UndoLog } from '../stores/undo.ts'
-import type { EventMs, Moment } from '../time/stamp.ts'
+import type { EventMs, Moment, Stamp } from '../time/stamp.ts'
 import type { CallContext, CallPolicy } from './call.ts'
 
 /**
@@ -280,11 +280,8 @@ export interface TaskContext {
   load(store: Store): LoadedStore
   /** Registers an operator's state. Called once, while the operator opens. */
   keep(node: Node, keeper: Keeper): void
-  /**
-   * Returns a row as of `leadMs` after the current step. If there is none, or `derived` has none
-   * for it, returns the first such row that the table has processed for the next `waitMs`.
-   */
-  rowOf(table: Node, key: unknown, leadMs?: number, waitMs?: number, derived?: Node): Row
+  /** Returns a row as of a stamp, by default that of the current step. */
+  rowOf(table: Node, key: unknown, at?: Stamp): Row
   /** Set if a table must report each row before it changes, with the new timestamp and value. */
   readonly beforeChange: ((key: unknown, row: Row, ms: EventMs, next: unknown) => void) | undefined
   /** If the current step is dead-lettered, runs these as steps until one of them succeeds. */

@@ -1,5 +1,6 @@
 /** Fetches the open partitions of an instance, as far as their buffers have room. */
 
+import { QUEUED_BYTES_MAX } from '../tasks/record-queue.ts'
 import { conflict } from '../../client/admin/stream-apps.ts'
 import type { FetchedBatches } from '../../client/fetched-batches.ts'
 import {
@@ -18,11 +19,10 @@ const FULL_PAUSE_MS = 10
 const POLL_MS = 50
 const PARTITION_BYTES = 512 * 1024
 /**
- * Backpressure: a partition is not fetched while its unprocessed batches exceed its share of the
- * first limit, or the second. One without any is always fetched, as its task may be waiting for it.
+ * Backpressure: a partition is not fetched while its unprocessed batches exceed its share of this
+ * limit. One without any is always fetched, as its task may be waiting for it.
  */
-const QUEUED_BYTES_MAX = 32 * 1024 * 1024
-const PARTITION_QUEUED_BYTES_MAX = 4 * 1024 * 1024
+const TOTAL_BYTES_MAX = 32 * 1024 * 1024
 
 export interface FetchListener {
   /** Called before the fetched batches are queued. */
@@ -111,11 +111,8 @@ export class Fetcher {
   /** Assigns the consumer the partitions that have room. Returns false if there are none. */
   async #assign(): Promise<boolean> {
     const { partitions } = this.#run.tasks
-    const maxBytes = Math.min(QUEUED_BYTES_MAX / partitions.length, PARTITION_QUEUED_BYTES_MAX)
-    const open = partitions.filter((one) => {
-      const needsMore = one.isUndecided || one.rowsAhead?.needsMore
-      return (one.queuedBytes < maxBytes || needsMore) && !this.leaving.has(keyOf(one))
-    })
+    const maxBytes = Math.min(TOTAL_BYTES_MAX / partitions.length, QUEUED_BYTES_MAX)
+    const open = partitions.filter((one) => one.hasRoom(maxBytes) && !this.leaving.has(keyOf(one)))
     const isRead = (one: Input) => this.#reading.get(keyOf(one)) === one
     if (open.length !== this.#reading.size || !open.every(isRead)) {
       const positions = new Map(this.#consumer.positions().map((one) => [keyOf(one), one]))

@@ -78,8 +78,6 @@ export interface InputDeps {
   readonly logOnce: Log
   /** See `StartOptions.accept`. */
   readonly accepted: readonly string[]
-  /** False in the test driver, where a miss does not wait for the clock to advance. */
-  readonly looksAhead?: boolean
 }
 
 export class Input implements TopicPartition {
@@ -97,10 +95,6 @@ export class Input implements TopicPartition {
   readonly buffer: SortBuffer | undefined
   /** Set for a table on which lookups depend. */
   readonly gap: TableGap | undefined
-  /** Set for such a table if only other programs write it. */
-  rowsAhead: RowsAhead | undefined
-  /** Set while the current record keeps its turn, but waits for `rowsAhead` of a table. */
-  isHeld: (() => boolean) | undefined
   /** When the current or last record arrived, or the input was opened. */
   arrivedMs: WallMs
   /** The position to commit, as of the last `take`. */
@@ -132,6 +126,7 @@ export class Input implements TopicPartition {
   /** Reads the records that follow the current one. */
   readonly #later: InputRecord
   readonly #queue: RecordQueue
+  readonly #rowsAhead = new Map<Node, RowsAhead>()
   /** Reports that did not come through the topic, each with the time at which it was learned. */
   readonly #reports: { readonly reports: Reports; readonly atMs: WallMs }[] = []
   /** The last reading of the clock, which suffices for timestamps that are not ahead of it. */
@@ -152,11 +147,7 @@ export class Input implements TopicPartition {
       this.isOwn ? stampOf : (one, arrivedMs) => loopStampOf(one, loop, arrivedMs),
     )
     this.buffer = plan.isSorted ? new SortBuffer(position, this.#queue, deps.spill) : undefined
-    if (plan.lookups.length > 0) {
-      this.gap = new TableGap(plan, position, deps.accepted)
-      if (!plan.isSorted && deps.looksAhead !== false)
-        this.rowsAhead = new RowsAhead(plan, this.#queue)
-    }
+    if (plan.lookups.length > 0) this.gap = new TableGap(plan, position, deps.accepted)
     this.committed = position
     this.timestamps = new TimestampLag(position.hasOldTimestamps)
     const { timeMs = -1, reachedMs = -1 } = position
@@ -181,9 +172,16 @@ export class Input implements TopicPartition {
     this.#queue.readTo = offset
   }
 
-  /** The size of the batches that have been fetched but neither processed nor sorted. */
-  get queuedBytes(): number {
-    return this.#queue.sizeBytes
+  /** Whether to fetch more. Records that others wait for are fetched beyond the given size. */
+  hasRoom(maxBytes: number): boolean {
+    if (this.#queue.sizeBytes < maxBytes || this.isUndecided) return true
+    return this.#rowsAhead.values().some(({ needsMore }) => needsMore)
+  }
+
+  /** Returns the next rows of this input's table, or of a `filter` or `map` of it. */
+  rowsAheadOf(table: Node): RowsAhead {
+    const known = this.#rowsAhead.get(table)
+    return known ?? this.#rowsAhead.getOrInsert(table, new RowsAhead(table, this.#queue))
   }
 
   /** Whether every record that the partition had at the last fetch has been processed. */
@@ -417,7 +415,7 @@ export class Input implements TopicPartition {
     this.buffer?.clear()
     this.#queue.rewind(offset)
     this.#witnesses.length = 0
-    this.rowsAhead &&= new RowsAhead(this.plan, this.#queue)
+    this.#rowsAhead.clear()
     this.fetches.rewind()
     this.#aheadOffset = -1
     this.#next()
@@ -469,7 +467,6 @@ export class Input implements TopicPartition {
     const reader = buffer === undefined ? this.#queue.reader : buffer.next()
     this.waitMs = this.minWaitMs = 0
     this.#validMs = -1
-    this.isHeld = undefined
     record.read(reader)
     this.moment = reader && buffer?.moment
     this.#state = reader === undefined ? 'empty' : 'ready'
@@ -595,7 +592,7 @@ export class Input implements TopicPartition {
     const witnesses = this.#witnesses
     while ((witnesses[0]?.offset ?? Infinity) <= this.record.offset) witnesses.shift()
     const next =
-      index < witnesses.length ? undefined : this.#queue.peek('witnesses', this.#queue.offset + 1)
+      index < witnesses.length ? undefined : this.#queue.peek(this, this.#queue.offset + 1)
     if (next !== undefined) witnesses.push(this.#witnessOf(next.reader, next.arrivedMs))
     return witnesses[index]
   }

@@ -1,4 +1,7 @@
-/** Decides which row a lookup sees, and how long a record waits if its key has none. */
+/**
+ * Decides which row a lookup sees: that of its record's place, or else the first one that the table
+ * gets within the lookup's `wait` (decision 64).
+ */
 import { textOf } from '../../../base/byte-text.ts'
 import { decodeText } from '../../client/topics/codec.ts'
 import { isGlobal } from '../flow/joins/lookup.ts'
@@ -6,58 +9,77 @@ import { originOf } from '../graph/dataflow.ts'
 import type { Node, Row, TaskContext } from '../graph/graph.ts'
 import { unreadable } from '../record-error.ts'
 import { JUMP_MS } from '../time/partition-clock.ts'
-import type { EventMs } from '../time/stamp.ts'
+import type { EventMs, Stamp, WallMs } from '../time/stamp.ts'
 import type { FirstBacklog } from './first-backlog.ts'
-import type { Input, InputDeps } from './input.ts'
+import type { Input } from './input.ts'
+import type { History } from './pending-stores.ts'
 import { rowIn } from './rows-ahead.ts'
-import type { Steps } from './steps.ts'
+import type { Host, OperatorsDeps } from './task-operators.ts'
 
 /** Thrown by a lookup that has found no row yet, to undo the record and try it again later. */
 export const ROW_MISSING = Symbol('row missing')
-const LOOK_AHEAD_MS = 1000
+const WAIT_MS = 1000
 
-type LookupDeps = Pick<InputDeps & TaskContext, 'clock' | 'wallClock' | 'global' | 'rowOf'> & {
-  readonly inputs: readonly Input[]
-  readonly steps: Steps
+interface LookupDeps extends OperatorsDeps, Host, Pick<TaskContext, 'rowOf'> {
   readonly firstBacklog: FirstBacklog
-  fail(error: Error): void
+  historyOf(table: Node): History | undefined
 }
 
-/** See `TaskContext.finder`. Without `waitMs`, a miss looks ahead. */
+/** See `TaskContext.finder`. */
 export function finderOf(deps: LookupDeps, lookup: Node, waitMs?: number) {
   const { clock, inputs, steps } = deps
   const table = lookup.lookedUp!
   const origin = originOf(table)
   const rowOf: typeof deps.rowOf = isGlobal(table) ? globalRow.bind(null, deps) : deps.rowOf
   const gaps = inputs.flatMap(({ gap, plan }) => (plan.lookups.includes(lookup) ? gap! : []))
-  const source = inputs.find(({ nodes, rowsAhead }) => nodes[0] === origin && rowsAhead)
-  const rowAhead = (key: unknown, leadMs: number): unknown => {
-    const { ms } = steps.moment
-    // The table may have processed the next rows already, as in an earlier lane.
-    const { value } = rowOf(table, key, leadMs, LOOK_AHEAD_MS)
-    if (value !== undefined) return value
-    const fetched = source!.rowsAhead!.find(table, key, ms + LOOK_AHEAD_MS)
-    if (table === origin || !source!.plan.isUnordered) return fetched
-    // A table with `time` is read ahead, and its rows wait before their `filter` or `map`.
-    const row = rowOf(origin, key, 0, LOOK_AHEAD_MS, table)
-    const isNext = ms <= row.timestampMs && row.timestampMs <= ms + LOOK_AHEAD_MS
-    return isNext ? rowIn(table, key, row.value) : undefined
-  }
+  // The default wait needs a table whose next rows can be read without processing them.
+  const hasDefault = waitMs === undefined && deps.looksAhead !== false
+  const source = inputs.find(({ nodes, buffer }) => hasDefault && nodes[0] === origin && !buffer)
+  const isAhead = deps.historyOf(table) !== undefined || deps.historyOf(origin) !== undefined
   return (key: unknown, timestampMs: EventMs): unknown => {
     const { input, moment } = steps
-    const { ms } = moment
+    const { ms, tie } = moment
     for (const gap of gaps) if (gap.affects(ms)) deps.fail(gap.error(clock.nowMs()))
     // The place of a future record is at most the present, but rows can be as far ahead as it.
     const isFuture = timestampMs > ms + JUMP_MS && ms >= clock.nowMs() - JUMP_MS
-    const leadMs = isFuture ? timestampMs - ms : 0
-    const looksAhead = waitMs === undefined && source && input && input !== source
-    const row = looksAhead ? rowAhead(key, leadMs) : rowOf(table, key, leadMs, waitMs).value
+    const at: Stamp = isFuture ? { ms: Number(timestampMs), tie } : moment
+    const { value } = rowOf(table, key, at)
+    if (value !== undefined) return value
+    const fetched = input !== undefined && input !== source ? source?.rowsAheadOf(table) : undefined
+    const untilMs = at.ms + (fetched ? WAIT_MS : (waitMs ?? 0))
+    const processed = isAhead ? processedRow(deps, table, key, at, untilMs) : undefined
+    const row = processed ?? fetched?.find(key, untilMs)
     if (row !== undefined) return row
     if (waitMs) awaitRow(deps, waitMs)
-    else if (looksAhead && source.rowsAhead!.needsMore)
-      hold(deps, source, rowAhead.bind(null, key, leadMs))
+    else if (fetched?.needsMore && source!.fetches.atEndMs < completeMsOf(input!)) {
+      input!.awaitRow(input!.waitMs)
+      throw ROW_MISSING
+    }
     return deps.firstBacklog.checkMiss(table, key, timestampMs)
   }
+}
+
+/** Returns the first row among the changes that an earlier stage has processed after a stamp. */
+function processedRow(deps: LookupDeps, table: Node, key: unknown, at: Stamp, untilMs: number) {
+  const until = { ms: untilMs, tie: at.tie }
+  // The changes of a table with `time` wait for their turn before its `filter` or `map`.
+  for (const changed of new Set([table, originOf(table)])) {
+    for (const stamp of deps.historyOf(changed)?.changesOf(key, at, until) ?? []) {
+      const { value } = deps.rowOf(changed, key, stamp)
+      const row = changed === table ? value : rowIn(table, key, () => value)
+      if (row !== undefined) return row
+    }
+  }
+  return undefined
+}
+
+/**
+ * Returns when the rows that the current record waits for have all been written. The time counts
+ * from when the record was written, so the waits of many misses overlap, and a backlog has none.
+ */
+function completeMsOf({ arrivedMs, record, moment }: Input): WallMs {
+  const fromMs = Math.min(arrivedMs, Math.max(record.writtenMs, moment!.ms))
+  return Math.max(fromMs + WAIT_MS, moment!.seenMs)
 }
 
 function globalRow({ global }: LookupDeps, { store }: Node, key: unknown): Row {
@@ -68,18 +90,6 @@ function globalRow({ global }: LookupDeps, { store }: Node, key: unknown): Row {
     // The rows of a global table are not decoded when they are read, so the lookup fails instead.
     throw unreadable(`row that it looks up in ${store!.changelog}`, store!.value.name, error)
   }
-}
-
-/** Holds the current record in its turn until the table has the row, or would have had it. */
-function hold({ clock, wallClock, steps }: LookupDeps, source: Input, find: () => unknown): void {
-  const input = steps.input!
-  const writtenMs = wallClock.nowMs() - (clock.nowMs() - input.record.writtenMs)
-  const dueMs = Math.max(Math.min(input.arrivedMs, writtenMs) + LOOK_AHEAD_MS, steps.moment.seenMs)
-  const mayCome = () => source.rowsAhead!.needsMore && source.fetches.atEndMs < dueMs
-  if (!mayCome()) return
-  input.awaitRow(input.waitMs)
-  input.isHeld = () => find() === undefined && mayCome()
-  throw ROW_MISSING
 }
 
 /** Lets the other inputs go ahead of the current record, unless it has already waited this long. */

@@ -5,7 +5,7 @@
 
 import type { Codec } from '../../client/topics/codec.ts'
 import { IndexedStore } from '../flow/indexed-store.ts'
-import type { LoadedStore, Node, Row } from '../graph/graph.ts'
+import type { LoadedStore, Row } from '../graph/graph.ts'
 import { TOMBSTONE_MS } from '../state/changelog.ts'
 import { indexPrefix, TIME_BYTES, timeAt, UINT32_BYTES, uint32At } from '../state/layout.ts'
 import { SortedKeys } from '../state/sorted-keys.ts'
@@ -25,7 +25,6 @@ import {
   stampText,
   type WallMs,
 } from '../time/stamp.ts'
-import { rowIn } from './rows-ahead.ts'
 
 /** Precedes the key under which a deletion is noted. */
 const DELETED = '\xff\0deleted'
@@ -131,17 +130,18 @@ export class History extends PendingStore {
     return this.index.keys.before(prefix + LAST_TIE)?.startsWith(prefix) === true
   }
 
-  /** Works like `TaskContext.rowOf`, but returns undefined for the current row. */
-  find(key: unknown, stamp: Stamp, waitMs: number, derived?: Node): Row | undefined {
+  /** Returns the row as of a stamp, or undefined if that is the current one. */
+  find(key: unknown, stamp: Stamp): Row | undefined {
     const prefix = indexPrefix(keyTextOf(this.#key, key))
-    const until = { ms: stamp.ms + waitMs, tie: stamp.tie }
-    for (let found: string | undefined = prefix + stampText(stamp); ;) {
-      ;[found] = this.index.keys.between(`${found}\0`, prefix + LAST_TIE, 1)
-      if (found === undefined) return undefined
-      const row = this.read(found)
-      if (isBefore(until, stampAt(found, prefix.length))) return row
-      if (rowIn(derived, key, row.value) !== undefined) return row
-    }
+    const [found] = this.index.keys.between(keyAfter(prefix, stamp), prefix + LAST_TIE, 1)
+    return found === undefined ? undefined : this.read(found)
+  }
+
+  /** Returns the stamps of a key's changes after one stamp and up to another. */
+  changesOf(key: unknown, from: Stamp, to: Stamp): Stamp[] {
+    const prefix = indexPrefix(keyTextOf(this.#key, key))
+    const found = this.index.keys.between(keyAfter(prefix, from), keyAfter(prefix, to))
+    return found.map((storeKey) => stampAt(storeKey, prefix.length))
   }
 
   /** Forgets all changes of a history that has no changelog. */
@@ -166,6 +166,7 @@ export class History extends PendingStore {
   }
 }
 
+const keyAfter = (prefix: string, stamp: Stamp): string => `${prefix}${stampText(stamp)}\0`
 const stampStart = (storeKey: string): number => UINT32_BYTES + uint32At(storeKey, 0)
 
 function timeKeyOf(storeKey: string): string {

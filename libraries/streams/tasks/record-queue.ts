@@ -15,8 +15,8 @@ interface Fetched {
   readonly writtenAfterMs: WallMs
 }
 
-/** Each purpose reads ahead at its own pace. */
-type Purpose = 'witnesses' | 'rows'
+/** The queue of a partition is not filled beyond this size, unless its record needs witnesses. */
+export const QUEUED_BYTES_MAX = 4 * 1024 * 1024
 
 export class RecordQueue {
   /** The reader of the first record, or undefined if the queue is empty. */
@@ -33,7 +33,8 @@ export class RecordQueue {
   #processed: Processed | undefined
   #waiting: Fetched[] = []
   #fetched: Fetched | undefined
-  readonly #peeked = new Map<Purpose, { readonly fetched: Fetched; readonly reader: BatchReader }>()
+  /** How far each caller of `peek` has read. */
+  readonly #peeked = new Map<object, { readonly fetched: Fetched; readonly reader: BatchReader }>()
 
   constructor({ offset, processed }: Position, stampOf: StampReader) {
     this.#stampOf = stampOf
@@ -83,22 +84,19 @@ export class RecordQueue {
   }
 
   /**
-   * Returns a reader at the next record from `fromOffset` that has not been returned yet.
+   * Returns a reader at the next record from `fromOffset` that this caller has not had yet.
    * Throws CorruptionError.
    */
-  peek(
-    purpose: Purpose,
-    fromOffset: number,
-  ): { reader: BatchReader; arrivedMs: WallMs } | undefined {
+  peek(caller: object, fromOffset: number): { reader: BatchReader; arrivedMs: WallMs } | undefined {
     for (;;) {
-      const { fetched, reader } = this.#peeked.get(purpose) ?? {}
+      const { fetched, reader } = this.#peeked.get(caller) ?? {}
       while (reader?.next() === true) {
         if (reader.offset >= fromOffset) return { reader, arrivedMs: fetched!.arrivedMs }
       }
       const at = fetched === this.#fetched ? -1 : this.#waiting.indexOf(fetched!)
       const next = fetched === undefined ? this.#fetched : this.#waiting[at + 1]
       if (next === undefined) return undefined
-      this.#peeked.set(purpose, { fetched: next, reader: new BatchReader(next.batches) })
+      this.#peeked.set(caller, { fetched: next, reader: new BatchReader(next.batches) })
     }
   }
 
@@ -126,8 +124,8 @@ export class RecordQueue {
 
   #nextFetched(): boolean {
     this.sizeBytes -= this.#fetched?.sizeBytes ?? 0
-    for (const [purpose, { fetched }] of this.#peeked)
-      if (fetched === this.#fetched) this.#peeked.delete(purpose)
+    for (const [caller, { fetched }] of this.#peeked)
+      if (fetched === this.#fetched) this.#peeked.delete(caller)
     this.#fetched = this.#waiting.shift()
     this.reader = this.#fetched?.reader
     if (this.#fetched === undefined) return false

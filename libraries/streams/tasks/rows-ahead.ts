@@ -1,50 +1,45 @@
 /**
- * Finds the rows that a table is about to get, for a lookup that has missed. The row may have been
- * written first, by a host whose clock is fast. The rows are only read here, and take effect in
- * their turn, so a miss changes neither the order of the records nor what the later ones see.
+ * Finds the row that a table is about to get from the fetched records of its topic. The records
+ * are only read here, and take effect in their turn, so no other lookup sees them earlier.
  */
-import type { Node } from '../graph/graph.ts'
+import { textOf } from '../../../base/byte-text.ts'
+import type { ConsumedRecord } from '../../client/fetched-batches.ts'
+import { ownKeyOf } from '../../client/topics/own-key.ts'
+import { originOf } from '../graph/dataflow.ts'
+import type { Node, Source } from '../graph/graph.ts'
 import { keyTextOf } from '../stores/store-cache.ts'
 import type { EventMs } from '../time/stamp.ts'
-import { InputRecord } from './input-record.ts'
-import type { InputPlan } from './plan.ts'
-import type { RecordQueue } from './record-queue.ts'
+import { decodedPart } from '../record-error.ts'
+import { QUEUED_BYTES_MAX, type RecordQueue } from './record-queue.ts'
 
-const QUEUED_BYTES_MAX = 4 * 1024 * 1024
-const NO_ROWS: readonly Row[] = []
-
-interface Row {
-  readonly offset: number
-  readonly timestampMs: EventMs
-  readonly value: unknown
-}
-
-/** Returns what a row of a topic's table becomes in the `filter` or `map` that ends in `table`. */
-export function rowIn(table: Node | undefined, key: unknown, value: unknown): unknown {
-  if (table?.derive === undefined) return value
+/** Returns the row that `table` gets from a value of its topic, through any `filter` and `map`. */
+export function rowIn(table: Node, key: unknown, valueOf: () => unknown): unknown {
+  const { derive, inputs } = table
   try {
-    return table.derive(rowIn(table.inputs[0]!.node, key, value), key) ?? undefined
+    const value = derive ? derive(rowIn(inputs[0]!.node, key, valueOf), key) : valueOf()
+    return value ?? undefined
   } catch {
-    // The row fails in its own turn, which the record that looks for it must not be blamed for.
+    // The row fails in its own turn, and the record that looks for it is not at fault.
     return undefined
   }
 }
 
 export class RowsAhead {
-  readonly #plan: InputPlan
+  readonly #table: Node
+  readonly #topic: Source['topic']
   readonly #queue: RecordQueue
-  readonly #record: InputRecord
-  readonly #rows = new Map<string, Row[]>()
-  #last: Row = { offset: -1, timestampMs: -1, value: null }
+  /** The records that have been read, by key. Their values are decoded only on demand. */
+  readonly #records = new Map<string, ConsumedRecord[]>()
+  #last = { offset: -1, timestampMs: -1 }
   /** Whether the last `find` has run out of fetched records. */
   #isShort = false
-  /** The rows that have taken effect are forgotten when the table passes this offset. */
-  #pruneOffset = 0
+  /** The processed records are forgotten when the table passes this offset. */
+  #pruneOffset = -1
 
-  constructor(plan: InputPlan, queue: RecordQueue) {
-    this.#plan = plan
+  constructor(table: Node, queue: RecordQueue) {
+    this.#table = table
+    this.#topic = originOf(table).source!.topic
     this.#queue = queue
-    this.#record = new InputRecord(plan)
   }
 
   /** Whether the last `find` may have another result once more records are fetched. */
@@ -52,39 +47,40 @@ export class RowsAhead {
     return this.#isShort && this.#queue.sizeBytes < QUEUED_BYTES_MAX
   }
 
-  /** Returns the first row that a key's unprocessed records give `table` until `untilMs`. */
-  find(table: Node, key: unknown, untilMs: EventMs): unknown {
+  /** Returns the first row that a key's unprocessed records give the table until `untilMs`. */
+  find(key: unknown, untilMs: EventMs): unknown {
     const { offset } = this.#queue
-    if (offset > this.#pruneOffset && this.#rows.size > 0) this.#prune(offset)
-    // A table with `time` has already processed all that it has fetched.
+    const { key: keyCodec, value: codec } = this.#topic
+    if (offset > this.#pruneOffset) this.#prune(offset)
     do this.#isShort = this.#last.offset < offset || this.#last.timestampMs <= untilMs
-    while (this.#isShort && !this.#plan.isUnordered && this.#readNext())
-    for (const row of this.#rows.get(keyTextOf(this.#plan.nodes[0]!.store!.key, key)) ?? NO_ROWS) {
-      if (row.offset >= offset && row.timestampMs > untilMs) break
-      const found = row.offset < offset ? undefined : rowIn(table, key, row.value)
-      if (found !== undefined) return found
+    while (this.#isShort && this.#readNext())
+    const records = this.#records.size > 0 && this.#records.get(keyTextOf(keyCodec!, key))
+    // A record that gives no row is removed, so that it is examined only once.
+    for (; records && records.length > 0; records.shift()) {
+      const { offset: own, timestampMs, value, headers } = records[0]!
+      if (own < offset) continue
+      if (timestampMs > untilMs) break
+      const row = rowIn(this.#table, key, () => decodedPart(value, codec, 'value', headers))
+      if (row !== undefined) return row
     }
     return undefined
   }
 
   #prune(offset: number): void {
-    for (const [text, rows] of this.#rows) {
-      if (rows.at(-1)!.offset < offset) this.#rows.delete(text)
-      else while (rows[0]!.offset < offset) rows.shift()
+    for (const [text, records] of this.#records) {
+      while ((records[0]?.offset ?? offset) < offset) records.shift()
+      if (records.length === 0) this.#records.delete(text)
     }
-    this.#pruneOffset = this.#last.offset
+    this.#pruneOffset = Math.max(offset, this.#last.offset)
   }
 
   #readNext(): boolean {
-    const record = this.#record
-    const reader = this.#queue.peek('rows', this.#queue.offset)?.reader
-    record.read(reader)
-    if (reader === undefined) return false
-    if (!record.findTime(-1)) return true
-    const { source, store } = this.#plan.nodes[0]!
-    const [key, value] = [record.key(source!.topic), record.value(source!.topic)]
-    this.#last = { offset: reader.offset, timestampMs: record.timestampMs, value }
-    if (value !== null) this.#rows.getOrInsert(keyTextOf(store!.key, key), []).push(this.#last)
+    const record = this.#queue.peek(this, this.#queue.offset)?.reader.record()
+    if (record === undefined) return false
+    this.#last = record
+    if (record.key === null || record.value === null) return true
+    const text = textOf(ownKeyOf(this.#topic.key!, record.key, record.headers))
+    this.#records.getOrInsert(text, []).push(record)
     return true
   }
 }

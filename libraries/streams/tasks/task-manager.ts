@@ -34,7 +34,8 @@ import { notedReports, type TopicReport } from './task-time.ts'
 
 export interface TasksDeps
   extends Omit<CallsDeps, 'activity'>,
-    Pick<InputDeps, 'isClockStopped' | 'quietMs' | 'looksAhead'> {
+    Pick<InputDeps, 'isClockStopped' | 'quietMs'>,
+    Pick<TaskDeps, 'looksAhead'> {
   readonly topics: TopicFacts
   /** Holds the records of the sort buffers. By default, they stay in memory. */
   readonly spill?: Spill

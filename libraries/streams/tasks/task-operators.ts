@@ -31,6 +31,8 @@ export interface OperatorsDeps {
   readonly clock: Clock
   readonly wallClock: WallClock
   readonly isEager: boolean
+  /** False in the test driver, where a miss does not wait for the clock to advance. */
+  readonly looksAhead?: boolean
   readonly topics: TopicFacts
   readonly global: (store: Store) => CommittedStore
   /** Called when other tasks should report on the input that existed at a time. */
@@ -236,8 +238,8 @@ export class Operators {
     const written = flow.writtenBy(node)
     const isOrdered =
       written.length > 0 || flow.takers(node).some((one) => flow.needsOrder(one.node))
-    const history = this.#histories.get(node)?.history
-    const rows = { firstBacklog: this.firstBacklog, rowOf: this.#rowOf }
+    const history = this.#historyOf(node)
+    const rows = { firstBacklog: this.firstBacklog, rowOf: this.#rowOf, historyOf: this.#historyOf }
     const sentTo = new Set<string>()
     return {
       partition,
@@ -290,11 +292,11 @@ export class Operators {
     }
   }
 
-  readonly #rowOf: TaskContext['rowOf'] = (table, key, leadMs = 0, waitMs = 0, derived) => {
-    const history = this.#histories.size === 0 ? undefined : this.#histories.get(table)?.history
-    const { ms, tie } = this.#host.steps.moment
-    const earlier = history?.find(key, { ms: ms + leadMs, tie }, waitMs, derived)
-    return earlier ?? this.keepers.get(table)!.row!(key)
+  readonly #historyOf = (table: Node) => this.#histories.get(table)?.history
+
+  readonly #rowOf: TaskContext['rowOf'] = (table, key, at = this.#host.steps.moment) => {
+    const history = this.#histories.size === 0 ? undefined : this.#historyOf(table)
+    return history?.find(key, at) ?? this.keepers.get(table)!.row!(key)
   }
 
   #stamped(node: Node, topic: string, record: ProducerRecord, cause: Moment): ProducerRecord {

@@ -334,7 +334,6 @@ export class Task implements StepsOwner, Worker {
 
   /** Passes the current record to its source nodes. Returns false if it remains unprocessed. */
   #runRecord(input: Input): boolean {
-    if (input.isHeld?.()) return false
     this.#isCommitDue = true
     const entrances = this.#entrances.get(input)!
     let hasFailed = false

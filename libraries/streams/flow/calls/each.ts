@@ -7,13 +7,13 @@
 
 import { bytesOf, textOf } from '../../../../base/byte-text.ts'
 import type { ConsumedRecord } from '../../../client/fetched-batches.ts'
-import { type Codec, decodeAt } from '../../../client/topics/codec.ts'
+import type { Codec } from '../../../client/topics/codec.ts'
 import { ownKeyOf } from '../../../client/topics/own-key.ts'
 import type { Topic } from '../../../client/topics/topic.ts'
 import type { CallPolicy, Job, Ticket } from '../../graph/call.ts'
 import type { Edge, Forward, Keeper, Node, TaskContext } from '../../graph/graph.ts'
 import type { Output } from '../../partition.ts'
-import { type Failed, failedRecord, failedResult, unreadable } from '../../record-error.ts'
+import { decodedPart, type Failed, failedRecord, failedResult } from '../../record-error.ts'
 import { dueText } from '../../state/layout.ts'
 import type { Spellings } from '../../stores/spellings.ts'
 import type { Store } from '../../stores/store.ts'
@@ -372,22 +372,6 @@ function decodedRecord({ record, topic, from }: Undecoded): { key: unknown; valu
     topic.key === undefined ? null : decodedPart(record.key, topic.key, 'key', record.headers)
   const value = decodedPart(record.value, topic.value, 'value', record.headers)
   return { key, value: from === undefined ? value : { from, value } }
-}
-
-/** Decodes a key or value. Throws Unreadable if it is missing or invalid. */
-function decodedPart(
-  bytes: Buffer | null,
-  codec: Codec<unknown>,
-  what: string,
-  headers: ConsumedRecord['headers'] = [],
-): unknown {
-  if (bytes === null) throw unreadable(what)
-  try {
-    if (codec.decodeWithHeaders !== undefined) return codec.decodeWithHeaders(bytes, headers)
-    return decodeAt(codec, bytes, 0, bytes.length)
-  } catch (error) {
-    throw unreadable(what, codec.name, error)
-  }
 }
 
 /** Creates the node that owns a handler's timers. The handler's own node operates it. */
