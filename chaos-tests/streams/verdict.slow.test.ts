@@ -1,5 +1,6 @@
 /** The checks before a start give every reason in one error, and advice that is right. */
 import assert from 'node:assert/strict'
+import { topicExists } from '../../libraries/client/admin/setup.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { rebuildVerdict } from '../../libraries/client/admin/stream-rebuild.ts'
 import { PARTITIONERS } from '../../libraries/client/partitioner.ts'
@@ -34,7 +35,7 @@ describe('the start of a stream application', () => {
           .lookup(right, (_, price) => price)
           .to(out)
       })
-      assert.match(error, /drops the tombstones .* orders.* join/)
+      assert.match(error, /topic orders could stay in out.* join/)
       const joined = (t: Builder) => {
         const [left, right] = tables(t)
         left
@@ -46,6 +47,76 @@ describe('the start of a stream application', () => {
       await site.write('orders', [{ key: 'a', value: null }])
       assert.equal(await run(site, joined), '')
       assert.deepEqual((await site.read('out', 2)).at(-1), ['a', null])
+    }))
+
+  const rowsOf = (t: Builder) => t.table('orders', orders)
+  const isLarge = (amount: number | null) => amount !== null && amount > 5
+  const DROPPING: Record<string, (t: Builder) => unknown> = {
+    filter: (t) => rowsOf(t).updates().filter(isLarge).to(out),
+    split: (t) => rowsOf(t).updates().split({ large: isLarge }).large.to(out),
+    distinct: (t) => rowsOf(t).updates().distinct('first').to(out),
+    'flatMap after a keyBy': (t) => {
+      const keyed = rowsOf(t)
+        .updates()
+        .keyBy('by-key', (_, key) => key, string)
+      keyed.flatMap((amount) => (amount === null ? [] : [amount])).to(out)
+    },
+    'filter after a join': (t) => {
+      const priced = rowsOf(t).join('priced', t.table('prices', prices), Number)
+      priced.expire('recent', '1d').updates().filter(isLarge).to(out)
+    },
+    'filter after a joinBy': (t) => {
+      const priced = rowsOf(t).joinBy('priced', t.table('prices', prices), String, Number)
+      priced.updates().filter(isLarge).to(out)
+    },
+  }
+  for (const [name, build] of Object.entries(DROPPING)) {
+    it(`rejects a copy whose ${name} drops deletions`, () =>
+      Site.play('dropping', async (site) => {
+        for (const { name } of [orders, prices, out]) await site.create(name, 1, COMPACTED)
+        assert.match(await run(site, build), /orders could stay in out.* accept: \['out'\]/)
+      }))
+  }
+
+  it('starts the filters that keep no deleted row in a compacted topic', () =>
+    Site.play('filters', async (site) => {
+      const [alerts, counts] = [numbers('alerts'), numbers('counts')]
+      for (const { name } of [orders, prices, out, counts]) await site.create(name, 1, COMPACTED)
+      await site.create(alerts.name, 1)
+      const build = (t: Builder) => {
+        const rows = rowsOf(t)
+        rows.filter('large', isLarge).updates().to(out)
+        rows.updates().filter(isLarge).to(alerts)
+        const groups = rows.groupBy('all', () => 'all', string).count('counts')
+        groups.updates().filter(Boolean).to(counts)
+        // Only the program knows that this filter passes the deletions of its keys.
+        const some = rows.updates().filter((_, key) => key === 'a')
+        some.to(prices)
+      }
+      assert.match(await run(site, build), /accept: \['prices'\]/)
+      await site.write(
+        'orders',
+        [9, null].map((value) => ({ key: 'a', value })),
+      )
+      await site.start('host', () => ({ ...app('shop', build), accepted: ['prices'] }))
+      for (const name of ['out', 'prices'])
+        assert.deepEqual((await site.read(name, 1)).at(-1), ['a', null])
+    }))
+
+  it('reports misplaced state with the other reasons, before it creates a topic', () =>
+    Site.play('misplaced', async (site) => {
+      await site.create('orders', 3)
+      const records = Array.from('abcdefghijkl', (key) => {
+        return { key, value: 1, partition: PARTITIONERS.librdkafka(Buffer.from(key), 3)! }
+      })
+      await site.write('orders', records)
+      assert.equal(await run(site, (t) => t.stream(orders).count('all')), '')
+      const error = await run(site, (t) => {
+        const placed = t.stream(orders, { partitioner: 'java' })
+        for (const name of ['all', 'added']) placed.count(name)
+      })
+      assert.match(error, /added is new.* keys of all .* would miss their state/)
+      assert.equal(await site.all.ask(topicExists(site.client, 'shop-added-changelog')), false)
     }))
 
   it('reports partition counts together with the other reasons', () =>

@@ -49,7 +49,10 @@ export function spentBy({ accepted = [], consent }: Definition): string[] {
 export function stopFor(app: Definition, reasons: readonly Reason[]): void {
   const open = unaccepted(app, reasons)
   for (const { doubt } of reasons) if (doubt) app.consent?.used.add(doubt.join(': '))
-  if (open.length === 0) return
+  if (open.length > 0) throw errorOf(app, open)
+}
+
+export function errorOf(app: Definition, open: readonly Reason[]): Error {
   const entries = open.flatMap(({ doubt }) => {
     return doubt === undefined ? [] : isSpent(app, doubt[0]) ? doubt.join(': ') : doubt[0]
   })
@@ -59,7 +62,7 @@ export function stopFor(app: Definition, reasons: readonly Reason[]): void {
   const accept = acceptOption([...(app.accepted ?? []), ...entries])
   const steps = entries.length > 0 ? [`To continue with the state as it is, ${accept}`] : []
   steps.push(...textsOf(true))
-  throw open.some(({ needsInput }) => needsInput)
+  return open.some(({ needsInput }) => needsInput)
     ? new StateError(textsOf(false).join('. '), steps)
     : conflict([...textsOf(false), ...steps].join('. '))
 }

@@ -32,7 +32,7 @@ const CAUSES = {
   'compacted rows': /prices: before ([\dT:.-]+Z)'\]/g,
   'newer rows': /backdate: true/g,
   'undeclared send': /option sendsTo/g,
-  'dropped tombstones': /drops the tombstones/g,
+  'dropped tombstones': /can drop tombstones/g,
   'expired windows': /before ([\dT:.-]+Z) have expired/g,
 }
 

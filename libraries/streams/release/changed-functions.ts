@@ -4,15 +4,15 @@
  *
  * Invariant: this module only reads. It neither ends nor waits for the transactions of others.
  */
-import type { Cluster } from '../../client/cluster.ts'
+import type { PlacementDeps } from '../topics/placed-state.ts'
+import type { Facts } from './verdict.ts'
 import type { Reason } from '../doubts.ts'
-import { changelogOf, type Definition } from '../graph/definition.ts'
+import { changelogOf } from '../graph/definition.ts'
 import type { Position } from '../partition.ts'
 import { committedPositions } from '../predecessors.ts'
 import { type Changelog, openChangelog } from '../state/changelog.ts'
 import { FirstRows } from '../state/first-rows.ts'
 import { type Probe, ROWS_MAX, RowSample } from '../stores/row-sample.ts'
-import type { SchemaWaiter } from '../stores/schema-codecs.ts'
 import type { Store } from '../stores/store.ts'
 import { sourceOf } from '../stores/store-form.ts'
 import { changedFunction, compareSample, probesOf } from './task-stores.ts'
@@ -20,11 +20,7 @@ import { changedFunction, compareSample, probesOf } from './task-stores.ts'
 /** How often a partition is compared, if its owner always commits at the wrong moment. */
 const ROUNDS_MAX = 20
 
-export interface ReleaseCheckDeps {
-  readonly cluster: Cluster
-  readonly waiter: SchemaWaiter
-  readonly exists: (topic: string) => boolean
-}
+type Deps = Omit<PlacementDeps, 'notes'>
 
 /** One partition of a table whose rows have results in the state of other operators. */
 interface Subject {
@@ -37,18 +33,14 @@ interface Subject {
 }
 
 /** Throws KafkaError or ClientError. */
-export async function changedFunctions(
-  deps: ReleaseCheckDeps,
-  app: Definition,
-  positions: readonly Position[],
-): Promise<Reason[]> {
+export async function changedFunctions(deps: Deps, facts: Facts): Promise<Reason[]> {
   const changed: Reason[] = []
-  let pending = (await Promise.all(positions.map((one) => subjectsOf(deps, app, one)))).flat()
+  let pending = (await Promise.all(facts.positions.map((one) => subjectsOf(deps, facts, one)))).flat()
   const stableEnds = () => Promise.all(pending.map(({ changelog }) => changelog.stableEnd()))
   for (let round = 0; round < ROUNDS_MAX && pending.length > 0; round++) {
     // A running instance may be committing, so the samples belong to the rows at either offset.
     const before = await stableEnds()
-    const committed = await committedPositions(deps.cluster, app)
+    const committed = await committedPositions(deps.cluster, deps.app)
     const after = await stableEnds()
     const undecided: Subject[] = []
     for (const [at, subject] of pending.entries()) {
@@ -66,11 +58,7 @@ export async function changedFunctions(
   return changed
 }
 
-async function subjectsOf(
-  { cluster, exists }: ReleaseCheckDeps,
-  app: Definition,
-  position: Position,
-): Promise<Subject[]> {
+async function subjectsOf({ cluster, app }: Deps, facts: Facts, position: Position) {
   const { topic, partition, samples = {} } = position
   const noted = probesOf(app, topic).filter(({ probe: { name } }) => {
     return Object.hasOwn(samples, name) && samples[name]![0] > 0
@@ -79,7 +67,7 @@ async function subjectsOf(
   for (const table of new Set(noted.map((one) => one.table))) {
     const { name, isCopy } = table
     const source = isCopy ? { name, changelog: changelogOf(app.name, name) } : sourceOf(table)
-    if (!exists(source.changelog)) continue
+    if (!facts.topicIds.has(source.changelog)) continue
     const changelog = await openChangelog(cluster, source, partition)
     const probes = noted.flatMap((one) => (one.table === table ? [one.probe] : []))
     subjects.push({ position, table, probes, changelog, rows: new FirstRows(changelog, ROWS_MAX) })
@@ -89,7 +77,7 @@ async function subjectsOf(
 
 /** Returns false if the rows before a changelog offset are not those of the position's samples. */
 async function compareAt(
-  { waiter }: ReleaseCheckDeps,
+  { waiter }: Deps,
   { table, probes, rows }: Subject,
   position: Position,
   end: number,

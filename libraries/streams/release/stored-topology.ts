@@ -1,12 +1,13 @@
 /** Keeps the description of an application in the cluster, and stores a version that may start. */
 
+import { misplacedState } from '../topics/partitioner-choice.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import { conflict } from '../../client/admin/stream-apps.ts'
 import { CHECKPOINTS } from '../../client/admin/stream-topics.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import type { Log } from '../../client/observe/log.ts'
 import { Producer } from '../../client/producer.ts'
-import { spentBy, stopFor, unaccepted } from '../doubts.ts'
+import { type Reason, spentBy, stopFor, unaccepted } from '../doubts.ts'
 import { isDeclared } from '../graph/dataflow.ts'
 import { type Definition, hasState, inputsOf, isPinned, startAtOf } from '../graph/definition.ts'
 import { internalTopicsOf } from '../graph/topics.ts'
@@ -81,21 +82,22 @@ export class StoredTopology {
     const [cluster, app] = [this.#cluster, this.#app]
     for (const [topic, use] of this.#outline.inputs)
       if (use !== 'repartition') await cluster.refresh(topic)
-    let functions: Facts['changedFunctions']
+    let functions: readonly Reason[] | undefined
     for (let deadlineMs: number | undefined; ; await cluster.pause(POLL_MS)) {
       const facts = await factsOf(cluster, app.name, { app, checkpoints })
-      app.consent!.spent = JSON.parse(facts.notes!.get(CONSENT_KEY) ?? '[]')
-      // The functions can only be tried on state that has the form which the program expects.
-      if (verdictOf(facts, app).reasons.every(({ doubt, isHandover }) => doubt ?? isHandover)) {
-        const deps = { cluster, waiter, exists: (topic: string) => facts.topicIds.has(topic) }
-        functions ??= await changedFunctions(deps, app, facts.positions)
-      }
-      const { topology, reasons } = verdictOf({ ...facts, changedFunctions: functions ?? [] }, app)
-      const open = unaccepted(app, reasons)
+      this.#load(facts)
+      // Entries can only be examined in state that has the form which the program expects.
+      const hasForm = verdictOf(facts, app).reasons.every((one) => one.doubt ?? one.isHandover)
+      if (hasForm) functions ??= await changedFunctions({ cluster, waiter, app }, facts)
+      const open = unaccepted(app, verdictOf({ ...facts, inEntries: functions ?? [] }, app).reasons)
       const nowMs = cluster.clock.monotonicMs()
       // The members get the time to finish a rebalance, which hides what they read.
       const isOver = nowMs >= (deadlineMs ?? Infinity) + (facts.members?.topics ? 0 : REBALANCE_MS)
       if (open.length !== 1 || !open[0]!.isHandover || isOver) {
+        // The keys are checked after the wait, because the last version may have added some.
+        const keys = hasForm ? await misplacedState({ cluster, app, notes: this, waiter }) : []
+        const inEntries = [...(functions ?? []), ...keys]
+        const { topology, reasons } = verdictOf({ ...facts, inEntries }, app)
         stopFor(app, reasons)
         return this.#adopt(facts, topology, checkpoints.hasProgress)
       }
@@ -105,14 +107,18 @@ export class StoredTopology {
     }
   }
 
+  #load({ stored, notes }: Facts): void {
+    this.#stored = new Map(notes)
+    this.#app.consent!.spent = JSON.parse(this.#stored.get(CONSENT_KEY) ?? '[]')
+    // A release that writes no checkpoints does not keep these notes true either.
+    for (const key of stored[CHECKPOINTS]?.isRemoved ? this.#stored.keys() : [])
+      if (key.startsWith(PLACEMENT_NOTE)) this.#notes.set(key, '')
+  }
+
   /** Writes what other processes must know before the topics of this version are created. */
   async #adopt(facts: Facts, next: Topology, hasProgress: boolean): Promise<void> {
     const app = this.#app
     const { stored, positions, hasRun } = facts
-    this.#stored = new Map(facts.notes)
-    // A release that writes no checkpoints does not keep these notes true either.
-    for (const key of stored[CHECKPOINTS]?.isRemoved ? this.#stored.keys() : [])
-      if (key.startsWith(PLACEMENT_NOTE)) this.#notes.set(key, '')
     if (hasRun || hasProgress) this.#noteLostInput(stored, next)
     this.topology = {
       ...next,

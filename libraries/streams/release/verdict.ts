@@ -9,7 +9,7 @@ import { CHECKPOINTS, isRepartitionTopic, isTable } from '../../client/admin/str
 import type { Truncation } from '../../client/fetcher.ts'
 import { type Reason, unaccepted } from '../doubts.ts'
 import { lostTopic, outOfRange } from '../error-messages.ts'
-import { externalTopicsOf, originOf, reachable } from '../graph/dataflow.ts'
+import { externalTopicsOf, reachable } from '../graph/dataflow.ts'
 import { changelogOf, type Definition } from '../graph/definition.ts'
 import type { Node } from '../graph/graph.ts'
 import type { GroupPosition } from '../predecessors.ts'
@@ -51,7 +51,8 @@ export interface Facts {
   readonly withEntries: readonly string[]
   /** Set if the group has members. During a rebalance, their topics are unknown. */
   readonly members?: { readonly topics: readonly string[] | undefined } | undefined
-  readonly changedFunctions?: readonly Reason[]
+  /** What the stored entries show: functions that have changed, and keys that are misplaced. */
+  readonly inEntries?: readonly Reason[]
 }
 
 export interface Verdict {
@@ -75,7 +76,7 @@ export function verdictOf(facts: Facts, app?: Definition): Verdict {
   const { topology, reasons } = compareTopology(app, comparison)
   reasons.unshift(...ofState)
   if (facts.partitionCounts) reasons.push(...mismatchedCounts(app, facts.partitionCounts))
-  reasons.push(...(facts.changedFunctions ?? []), ...droppedTombstones(facts, app))
+  reasons.push(...(facts.inEntries ?? []), ...droppedTombstones(facts, app))
   // The last version may still finish its work.
   if (members === undefined) reasons.push(...leftovers(facts, topology))
   if (members !== undefined || unaccepted(app, reasons).length > 0)
@@ -156,16 +157,22 @@ function lostTopicsOf({ outline, stored, positions, hasRun, notes, topicIds }: F
   })
 }
 
-/** Returns the topics whose records reach an output topic without state, and without tombstones. */
+/** The operators that drop a tombstone, or let a function drop it. */
+const DROPPING = ['stream', 'lookup', 'leftLookup', 'distinct', 'filter', 'flatMap', 'split']
+/** The operators with state whose results are copies of their input, besides table followers. */
+const COPYING = ['distinct', 'expire', 'joinBy', 'leftJoinBy']
+
+/** Returns the topics whose records are copied to an output topic, but perhaps not tombstones. */
 export function copiesOf({ flow }: Definition): (readonly [from: string, to: string])[] {
+  const isCopying = ({ kind, store, follows }: Node) =>
+    kind !== 'each' && (!store || follows || COPYING.includes(kind))
   const before = (nodes: readonly Node[]) => [
-    ...reachable(nodes, (one) => (one.store || one.kind === 'each' ? [] : flow.feedingWithin(one))),
+    ...reachable(nodes, (one) => (isCopying(one) ? flow.feedingWithin(one) : [])),
   ]
   return flow.nodes.flatMap((node) => {
     if (node.sink?.isOwn !== false) return []
-    const dropping = before([node]).filter(({ kind, lookedUp }) => kind === 'stream' || lookedUp)
-    const topics = externalTopicsOf(before(dropping).map(originOf))
-    return topics.map((topic) => [topic, node.sink!.topic] as const)
+    const dropping = before([node]).filter(({ kind }) => DROPPING.includes(kind))
+    return externalTopicsOf(before(dropping)).map((topic) => [topic, node.sink!.topic] as const)
   })
 }
 
@@ -173,9 +180,10 @@ function droppedTombstones({ compacted = [] }: Facts, app: Definition): Reason[]
   const copies = copiesOf(app).filter((pair) => pair.every((topic) => compacted.includes(topic)))
   return copies.map(([from, to]) => {
     const text =
-      `t.stream or a lookup drops the tombstones of the compacted topic ${from}, so a deleted ` +
-      `row would stay in ${to}. Read it with t.table, apply filter, map, join or joinBy to ` +
-      'the table, and then write its updates(), which pass a deletion on as a null value'
+      `a row that is deleted from the compacted topic ${from} could stay in ${to}, because ` +
+      't.stream and the lookup, distinct, filter, flatMap and split of a stream can drop ' +
+      'tombstones. Read it with t.table, apply filter, map, join or joinBy to the table, and ' +
+      'then write its updates(), which pass a deletion on as a null value'
     return { text, doubt: [to, 'tombstones'] }
   })
 }

@@ -4,6 +4,7 @@
  * global tables. The other loops keep no state: they poll for what the tasks need to know.
  */
 
+import { SchemaWaiter } from '../stores/schema-codecs.ts'
 import { within } from '../../../base/clock.ts'
 import { messageOf } from '../../../base/errors.ts'
 import { PrometheusMetrics } from '../../../base/real/exposition.ts'
@@ -69,9 +70,9 @@ export class Run implements RunContext {
     this.options = options
     this.checkpoints = new Checkpoints(cluster, outlineOf(app))
     this.topology = new StoredTopology(cluster, app)
-    const waiter = () => this.tasks.waiter
+    const waiter = new SchemaWaiter(options.log)
     this.topics = new TopicWatch({ cluster, app, notes: this.topology, waiter })
-    this.tasks = this.#makeTasks()
+    this.tasks = this.#makeTasks(waiter)
     this.#assignment = new Assignment(this)
     this.finished = new Promise((resolve, reject) => {
       this.#settle = { resolve, reject }
@@ -80,7 +81,7 @@ export class Run implements RunContext {
     this.finished.catch(() => {})
   }
 
-  #makeTasks(): Tasks {
+  #makeTasks(waiter: SchemaWaiter): Tasks {
     const { log, disk, tracer } = this.options
     const { name } = this.app
     return new Tasks(this.app, {
@@ -88,6 +89,7 @@ export class Run implements RunContext {
       spill: new Spill({ ...disk, log, directory: `${disk.root}/${this.app.name}` }),
       clock: this.cluster.clock,
       topics: this.topics.facts,
+      waiter,
       isEager: false,
       mayCommitInPart: this.options.guarantee === 'at-least-once',
       isOwner: () => this.#assignment.membership.member.lease.isHeld(),

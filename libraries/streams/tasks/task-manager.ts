@@ -37,6 +37,7 @@ export interface TasksDeps
     Pick<InputDeps, 'isClockStopped' | 'quietMs'>,
     Pick<TaskDeps, 'looksAhead'> {
   readonly topics: TopicFacts
+  readonly waiter?: SchemaWaiter
   /** Holds the records of the sort buffers. By default, they stay in memory. */
   readonly spill?: Spill
   /** Emit every update of a row, instead of only the last one before each commit. */
@@ -129,7 +130,7 @@ export class Tasks {
     this.#app = app
     this.#deps = deps
     this.#plans = plansOf(app.flow)
-    this.waiter = new SchemaWaiter(log)
+    this.waiter = deps.waiter ?? new SchemaWaiter(log)
     this.activity = new Activity(allReadersOf(app))
     this.drops = new Drops(app.name, clock, log)
     const policies = app.flow.nodes.flatMap(({ calls }) => calls ?? [])

@@ -6,19 +6,16 @@
  */
 
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
-import type { UserError } from '../../../base/errors.ts'
-import { conflict } from '../../client/admin/stream-apps.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import { BatchReader, type FetchedBatches } from '../../client/fetched-batches.ts'
 import { Fetcher } from '../../client/fetcher.ts'
 import { PARTITIONER_NAMES, type PartitionerName } from '../../client/partitioner.ts'
 import { ownKeyOf } from '../../client/topics/own-key.ts'
-import { operatorOf } from '../doubts.ts'
+import { errorOf, operatorOf, type Reason } from '../doubts.ts'
 import { type Node, type Part, type Source, topicsOf } from '../graph/graph.ts'
 import { declaredIn, partitionBy, statefulSourcesOf } from '../graph/partitioners.ts'
-import { StateError } from '../state-error.ts'
 import { remedyOf, wrongPartition } from '../tasks/key-check.ts'
-import { PlacedState, type PlacementDeps, type StoredNotes } from './placed-state.ts'
+import { PlacedState, type PlacementDeps } from './placed-state.ts'
 
 /** The number of distinct keys to sample, enough to make a chance match unlikely. */
 const SAMPLE_KEYS = 12
@@ -29,6 +26,22 @@ const INFERRED: readonly PartitionerName[] = ['java', 'librdkafka']
 /** The partition of each sampled key. */
 type Sample = Map<string, number>
 
+/**
+ * Finds the stores whose keys are not where the records of a version would look for them. This only
+ * reads, because the notes are written once the version has started.
+ */
+export async function misplacedState(deps: PlacementDeps): Promise<Reason[]> {
+  const reasons: Reason[] = []
+  for (const part of deps.app.parts.filter(({ stores }) => stores.length > 0)) {
+    const choice = new PartitionerChoice(deps, part)
+    await choice.read().catch((error: unknown) => {
+      if (choice.stranded === undefined) throw error
+      reasons.push(choice.stranded)
+    })
+  }
+  return reasons
+}
+
 export class PartitionerChoice {
   name: PartitionerName = 'java'
   /** False while all input keys fit both inferred partitioners. Afterwards, `name` is final. */
@@ -36,18 +49,18 @@ export class PartitionerChoice {
   /** Whether keys can be in other partitions than those of `name`, so that a query must search. */
   hasUnknownPlacement: boolean
   readonly hasRepartitionTopic: boolean
-  readonly #cluster: Cluster
+  /** Set when the choice has failed, because no candidate fits the state. */
+  stranded: Reason | undefined
+  readonly #deps: PlacementDeps
   readonly #part: Part
-  readonly #notes: StoredNotes
   readonly #state: PlacedState
   /** The input topics that other programs write, and whose keys meet state. */
   readonly #topics: readonly Source['topic'][]
   #isSampled = false
 
   constructor(deps: PlacementDeps, part: Part) {
-    this.#cluster = deps.cluster
+    this.#deps = deps
     this.#part = part
-    this.#notes = deps.notes
     this.#state = new PlacedState(deps, part)
     // A table decides, because a stream is easier to repartition, and stops before it misses a row.
     const sources = statefulSourcesOf(part).toSorted((a, b) => Number(!a.store) - Number(!b.store))
@@ -64,7 +77,7 @@ export class PartitionerChoice {
     const stored = this.#stored()
     if (stored !== undefined) await this.#decide(stored, [])
     for (const topic of this.#topics) {
-      const sample = await sampleOf(this.#cluster, topic.name)
+      const sample = await sampleOf(this.#deps.cluster, topic.name)
       const codec = topic.key
       // A schema may not be loaded yet, so such keys are not decoded.
       if (codec !== undefined && codec.framing === undefined) {
@@ -105,7 +118,7 @@ export class PartitionerChoice {
   async #infer(topic: Source['topic'], sample: Sample): Promise<void> {
     if (!this.isDecided) {
       // Another process may have chosen since this one started.
-      await this.#notes.refresh()
+      await this.#deps.notes.refresh()
       const stored = this.#stored()
       const inferred = INFERRED.find((name) => this.#fits(name, sample))
       const name = stored ?? inferred ?? this.#state.noted[0] ?? 'java'
@@ -118,7 +131,7 @@ export class PartitionerChoice {
   async #decide(name: PartitionerName, topics: readonly Source['topic'][]): Promise<void> {
     if (this.isDecided) return
     await this.#fitting([name])
-    for (const topic of topics) await this.#notes.note(this.#keyOf(topic.name), name)
+    for (const topic of topics) await this.#deps.notes.note(this.#keyOf(topic.name), name)
     await this.#state.note(name)
     this.name = name
     this.isDecided = true
@@ -132,13 +145,14 @@ export class PartitionerChoice {
       if (node === undefined) return name
       stranded ??= node
     }
-    throw this.#strandedError(stranded!, candidates)
+    this.stranded = this.#reasonOf(stranded!, candidates)
+    throw errorOf(this.#deps.app, [this.stranded])
   }
 
-  #strandedError(node: Node, candidates: readonly PartitionerName[]): UserError {
+  #reasonOf(node: Node, candidates: readonly PartitionerName[]): Reason {
     if (node.source !== undefined) {
       const fault = `a key of ${node.source.topic.name} ${wrongPartition(candidates[0]!)}`
-      return conflict(`${fault}. ${remedyOf(this.#part, node)}`)
+      return { text: `${fault}. ${remedyOf(this.#part, node)}` }
     }
     const inputs = this.#topics.map(({ name }) => name).join(' and ')
     const placed =
@@ -159,11 +173,11 @@ export class PartitionerChoice {
           "'librdkafka', 'kafkajs-legacy', or 'any' for a rule of their own",
       )
     }
-    return new StateError(problem, ways)
+    return { text: [problem, ...ways].join('. '), needsInput: true }
   }
 
   #keyOf(topic: string): string {
-    return `partitioner ${topic} ${this.#cluster.known(topic)?.id}`
+    return `partitioner ${topic} ${this.#deps.cluster.known(topic)?.id}`
   }
 
   #stored(): PartitionerName | undefined {
@@ -171,11 +185,11 @@ export class PartitionerChoice {
   }
 
   #noted(topics = topicsOf(this.#part)): PartitionerName[] {
-    return topics.flatMap((one) => (this.#notes.noteOf(this.#keyOf(one)) as PartitionerName) ?? [])
+    return topics.flatMap((one) => (this.#deps.notes.noteOf(this.#keyOf(one)) as PartitionerName) ?? [])
   }
 
   get #count(): number {
-    return this.#cluster.known(this.#topics[0]!.name)?.partitions.length ?? 1
+    return this.#deps.cluster.known(this.#topics[0]!.name)?.partitions.length ?? 1
   }
 
   #fits(name: PartitionerName, sample: Sample): boolean {

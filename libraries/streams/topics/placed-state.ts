@@ -7,6 +7,7 @@
  * includes the unread rows of a table, whose lookups another process would miss and commit.
  */
 
+import { topicExists } from '../../client/admin/setup.ts'
 import { bytesOf } from '../../../base/byte-text.ts'
 import { lookUpRanges } from '../../client/admin/offset-lookup.ts'
 import { remoteRequests } from '../../client/admin/requests.ts'
@@ -39,7 +40,7 @@ export interface PlacementDeps {
   readonly cluster: Cluster
   readonly app: Definition
   readonly notes: StoredNotes
-  readonly waiter: () => SchemaWaiter
+  readonly waiter: SchemaWaiter
 }
 
 export class PlacedState {
@@ -88,12 +89,13 @@ export class PlacedState {
 
   async #fits(store: Store, partitioner: PartitionerName): Promise<boolean> {
     const { cluster, waiter } = this.#deps
+    if (!(await topicExists(cluster, store.changelog))) return true
     const ranges = await lookUpRanges(remoteRequests(cluster), store.changelog)
     if (ranges.length < 2) return true
     // This check precedes the migration, so a handler's keys may still be as they were written.
     const source = store.handler
-      ? { ...sourceOf(store), rewrite: rewriterOf(store, waiter()) }
-      : querySourceOf(store, waiter())
+      ? { ...sourceOf(store), rewrite: rewriterOf(store, waiter) }
+      : querySourceOf(store, waiter)
     for (const { partition, earliest, latest } of ranges) {
       if (earliest === latest) continue
       const isMisplaced = (key: string) =>
