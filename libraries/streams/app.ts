@@ -153,7 +153,7 @@ export function app<R>(name: string, build: (t: Builder) => R): App<R> {
   checkTopicName(name)
   const flow = new Flow(name)
   const builder = {
-    each: eachOfTopics.bind(undefined, flow.wiring),
+    each: eachOfTopics.bind(undefined, flow),
     stream: (from: Topic<unknown, unknown>, options = {}) => flow.stream(from, options),
     table: (tableName: string, from: Topic<unknown, unknown>, options = {}) => {
       return flow.table(tableName, from, options)

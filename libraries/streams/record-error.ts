@@ -1,11 +1,11 @@
 /** Errors for records that cannot be processed, and the dead-letter records made from them. */
 
-import { type Codec, decodeAt } from '../client/topics/codec.ts'
 import { messageOf, UserError } from '../../base/errors.ts'
 import type { RecordHeader } from '../../base/wire/batch/records.ts'
 import { ProcessingError } from '../client/errors.ts'
 import type { ConsumedRecord } from '../client/fetched-batches.ts'
 import type { Log } from '../client/observe/log.ts'
+import { type Codec, decodeAt } from '../client/topics/codec.ts'
 import type { Position } from './partition.ts'
 
 /** A deserialization error. It is not retried, because a retry would read the same bytes. */
@@ -95,7 +95,7 @@ export function failedResult(
 }
 
 /** Formats a decoded key for a message. */
-export function shownKey(key: unknown): string {
+function shownKey(key: unknown): string {
   const text = key instanceof Uint8Array ? `0x${key.toHex()}` : key
   return (typeof text === 'string' ? text : String(jsonOf(text))).slice(0, KEY_CHARACTERS_MAX)
 }
@@ -115,21 +115,21 @@ function jsonOf(value: unknown): Buffer | null {
   }
 }
 
-export class RecordError extends Error {
-  override readonly name = 'RecordError'
-  readonly failed: Failed
+/** An item whose last attempt has failed. */
+export interface Failure extends Failed {
+  readonly attempts: number
+  readonly cause: unknown
+}
 
-  constructor(failed: Failed, attempts: number, cause: unknown) {
-    const often = attempts === 1 ? '' : ` ${attempts} times`
-    const verb = cause instanceof Unreadable ? 'cannot read' : `failed${often} at`
-    super(`${failed.operator} ${verb} ${failed.what}: ${messageOf(cause)}`, { cause })
-    this.failed = failed
-  }
+function textOf({ operator, what, attempts, cause }: Failure): string {
+  const often = attempts === 1 ? '' : ` ${attempts} times`
+  const verb = cause instanceof Unreadable ? 'cannot read' : `failed${often} at`
+  return `${operator} ${verb} ${what}: ${messageOf(cause)}`
 }
 
 /** Returns the error that stops the application when there is no dead-letter topic. */
-export function withAdvice(error: RecordError, input: string): Error {
-  const { failed, cause, message } = error
+export function withAdvice(failed: Failure, input: string): Error {
+  const { cause } = failed
   const name = failed.position?.topic.endsWith('-repartition') ? failed.operator : input
   let orElse = `, or set a dead-letter topic: { deadLetter: '${name}-dead' }`
   let advice = 'Fix the function that failed'
@@ -143,13 +143,13 @@ export function withAdvice(error: RecordError, input: string): Error {
   const status = 'It had no effect and will be retried after a restart.'
   const code = cause instanceof Unreadable ? 'undecodable' : 'handler_failed'
   const at = failed.position ?? { topic: input, partition: -1, offset: -1 }
-  return new ProcessingError(`${message}. ${status} ${advice}${orElse}`, at, cause, code)
+  return new ProcessingError(`${textOf(failed)}. ${status} ${advice}${orElse}`, at, cause, code)
 }
 
 /** Logs that a record is being sent to the dead-letter topic. */
-export function logDeadLetter(log: Log, deadLetterTopic: string, error: RecordError): void {
-  const { operator, position } = error.failed
-  log(`${error.message}; sending it to the dead-letter topic ${deadLetterTopic}`, {
+export function logDeadLetter(log: Log, deadLetterTopic: string, failed: Failure): void {
+  const { operator, position } = failed
+  log(`${textOf(failed)}; sending it to the dead-letter topic ${deadLetterTopic}`, {
     event: 'streams.dead_lettered',
     handler: operator,
     ...(position !== undefined && {

@@ -3,16 +3,17 @@
  */
 
 import { type Duration, durationMs } from '../../client/options/duration.ts'
-import type { Codec } from '../../client/topics/codec.ts'
+import { type Codec, storedJson } from '../../client/topics/codec.ts'
 import { inheritDigits } from '../../client/topics/decimals.ts'
 import type { Edge, Node, TaskContext } from '../graph/graph.ts'
 import { synchronous } from '../record-error.ts'
 import type { Probe } from '../stores/row-sample.ts'
 import type { Store } from '../stores/store.ts'
-import { checkOf, type Wiring } from './joins/join-wiring.ts'
+import { checkOf } from './joins/join-wiring.ts'
 import { probeOf } from './operators.ts'
+import type { Wiring } from './stream.ts'
 import { expiry, withDeadlines } from './tables/deadlines.ts'
-import { type RowChange, Rows } from './tables/table.ts'
+import { type RowChange, tableNode } from './tables/table.ts'
 import { changesOf } from './tables/table-groups.ts'
 
 type Change = (value: unknown, key: unknown) => unknown
@@ -21,19 +22,9 @@ type Combine = (left: unknown, right: unknown, key: unknown) => unknown
 type Compute = (after: unknown, key: unknown, task: TaskContext) => unknown
 
 function derived(kind: string, inputs: readonly Edge[], store: Store, compute: Compute): Node {
-  const node: Node = {
-    kind,
-    name: store.name,
-    inputs,
-    store,
-    open(task, out) {
-      const rows = new Rows(task, node, out)
-      return (key, change, timestampMs) => {
-        rows.setResult(key, compute((change as RowChange).after, key, task), timestampMs)
-      }
-    },
-  }
-  return node
+  return tableNode(kind, inputs, store, (rows, task) => (key, change, timestampMs) => {
+    rows.setResult(key, compute((change as RowChange).after, key, task), timestampMs)
+  })
 }
 
 /** Returns the methods of a table that make another table with the same keys. */
@@ -52,10 +43,10 @@ export function derivedTables(wiring: Wiring, table: Node) {
     const compute: Change = (after, key) =>
       after === undefined ? after : check(inheritDigits(change(after, key), after), key)
     const more = { probes: [probe], derive: compute }
-    return wiring.table(add(derived(kind, [changesOf(table)], store, compute), more))
+    return wiring.tableOf(add(derived(kind, [changesOf(table)], store, compute), more))
   }
   const joined = (kind: 'join' | 'leftJoin' | 'outerJoin') => {
-    return (name: string, given: object, combine: Combine, codec = wiring.json) => {
+    return (name: string, given: object, combine: Combine, codec = storedJson) => {
       const other = wiring.edgeOf(given).node
       const store = { ...storeOf(name, codec), detail: `of table ${kind}` }
       const check = checkOf(wiring, store)
@@ -72,27 +63,27 @@ export function derivedTables(wiring: Wiring, table: Node) {
       }
       const tables = [...new Set([table, other])]
       const node = derived(`table ${kind}`, tables.map(changesOf), store, compute)
-      return wiring.table(add(node, { reads: tables }))
+      return wiring.tableOf(add(node, { reads: tables }))
     }
   }
   return {
     filter: (name: string, keep: Change) => {
       const kept: Change = (value, key) => (synchronous(keep(value, key), name) ? value : undefined)
       const isKept: Change = (value, key) => kept(value, key) !== undefined
-      const probe = probeOf({ name, isKey: false }, isKept, wiring.json)
+      const probe = probeOf({ name, isKey: false }, isKept, storedJson)
       return mapped('table filter', probe, kept, own.value)
     },
-    map: (name: string, change: Change, codec = wiring.json) =>
+    map: (name: string, change: Change, codec = storedJson) =>
       mapped('table map', probeOf({ name, isKey: false }, change, codec), change, codec),
     expire: (name: string, ttl: Duration) => {
       const ttlMs = Math.ceil(durationMs(ttl))
-      const keys = { ...storeOf(`${name}-expiry`, wiring.json), form: 'the keys of expiry' }
+      const keys = { ...storeOf(`${name}-expiry`, storedJson), form: 'the keys of expiry' }
       const deadlines = withDeadlines(keys, (changedMs) => changedMs + ttlMs)
       const store = { ...storeOf(name, own.value), detail: `whose rows expire after ${ttlMs} ms` }
       const changes = changesOf(table)
       const node = add(expiry(changes, deadlines, ttlMs))
       const inputs = ['results', 'expired'].map((port) => ({ ...changes, node, port }))
-      return wiring.table(wiring.add(derived('expire', inputs, store, (after) => after)))
+      return wiring.tableOf(wiring.add(derived('expire', inputs, store, (after) => after)))
     },
     join: joined('join'),
     leftJoin: joined('leftJoin'),

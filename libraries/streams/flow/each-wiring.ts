@@ -5,14 +5,14 @@ import type { ConsumedRecord } from '../../client/fetched-batches.ts'
 import { durationMs } from '../../client/options/duration.ts'
 import { type Codec, string } from '../../client/topics/codec.ts'
 import { expectCodec, expectTopic, type Topic } from '../../client/topics/topic.ts'
-import type { Edge, Node } from '../graph/graph.ts'
+import { type Edge, type Node, storeNode } from '../graph/graph.ts'
 import type { StoredValue } from '../state/committed-store.ts'
-import { type EachSpec, each, timersOf, type Undecoded } from './calls/each.ts'
+import { type EachSpec, each, type Undecoded } from './calls/each.ts'
 import type { EachOptions, Topics } from './calls/each-types.ts'
 import { policyOf } from './calls/options.ts'
-import type { Wiring } from './joins/join-wiring.ts'
 import { EACH_OPTIONS, TIME_OPTIONS } from './option-names.ts'
 import { sourceOf, type TimeOptions } from './source-options.ts'
+import type { Wiring } from './stream.ts'
 
 type AnyTopic = Topic<unknown, unknown>
 type Options = EachOptions<unknown, unknown, unknown> & TimeOptions
@@ -99,7 +99,7 @@ export function addEach(
   const timers =
     onTimer &&
     wiring.add(
-      timersOf({
+      storeNode('timers', {
         ...wiring.store(`${name}-timers`, key!, string),
         handler: name,
         dueMsOf: (kept) => Number(kept.value),
@@ -109,6 +109,6 @@ export function addEach(
   const spec = { policy, key, state, timers, ttlMs, hasStream, isUndecoded, onTimer, run }
   const sendsTo = [...new Set(options.sendsTo?.map((topic) => topic.name))]
   const node = wiring.add(Object.assign(each(edges, spec), { sendsTo }))
-  const stream = wiring.stream({ node, port: 'results', key, value: emits })
-  return Object.assign(stream, { state: state && wiring.queryable(node) })
+  const stream = wiring.streamFrom({ node, port: 'results', key, value: emits })
+  return Object.assign(stream, { state: state && wiring.stateOf(node) })
 }

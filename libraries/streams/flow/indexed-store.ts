@@ -1,4 +1,4 @@
-/** The state of an operator that emits nothing at a commit: cached entries and an index. */
+/** The state of an operator: cached entries and an index. By default, a commit emits nothing. */
 import type { Keeper, LoadedStore } from '../graph/graph.ts'
 import { SortedKeys } from '../state/sorted-keys.ts'
 import { KeyIndex } from '../stores/key-index.ts'

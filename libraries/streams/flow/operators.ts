@@ -11,7 +11,7 @@ import type { Probe } from '../stores/row-sample.ts'
 const discard: Forward = () => {}
 
 export function source(from: Source): Node {
-  const node: Node = {
+  return {
     kind: from.isOwn ? 'repartition' : 'stream',
     name: from.topic.name,
     inputs: [],
@@ -20,12 +20,11 @@ export function source(from: Source): Node {
       const forward = out('results') ?? discard
       return (key, value, timestampMs) => {
         // Tombstones in a repartition topic are kept, since they may delete a key downstream.
-        if (value === null && !from.isOwn) task.drop(node, 'null_value')
+        if (value === null && !from.isOwn) task.drop('null_value')
         else forward(key, value, timestampMs)
       }
     },
   }
-  return node
 }
 
 /** A function that a program has passed to an operator. */
@@ -134,18 +133,17 @@ export function sink(
   const { source: from, store } = input.node
   const fromCodec = from && keptValueOf(from.topic)
   const isVerbatim = isOwn && !store && fromCodec === valueCodec && !valueCodec.framing
-  const node: Node = {
-    kind: isOwn ? 'keyBy' : 'to',
+  const kind = isOwn ? 'keyBy' : 'to'
+  return {
+    kind,
     name: topic,
     inputs: [input],
     sink: { topic, isOwn, hasNewKeys: keyOf !== undefined },
     open: (task) => (key, value, timestampMs) => {
       const headers = task.headers()
       const newKey =
-        keyOf === undefined
-          ? key
-          : synchronous(keyOf(value, key, { timestampMs, headers }), node.kind)
-      if (isOwn && (newKey === null || newKey === undefined)) return task.drop(node, 'null_key')
+        keyOf === undefined ? key : synchronous(keyOf(value, key, { timestampMs, headers }), kind)
+      if (isOwn && (newKey === null || newKey === undefined)) return task.drop('null_key')
       task.send(topic, {
         key: encoded(keyCodec, newKey),
         value: (isVerbatim ? task.valueBytes() : undefined) ?? encoded(valueCodec, value),
@@ -154,7 +152,6 @@ export function sink(
       })
     },
   }
-  return node
 }
 
 function encoded(codec: Codec<unknown> | undefined, value: unknown): Uint8Array | null {

@@ -19,9 +19,9 @@ import {
 import { collectDigits } from '../../client/topics/decimals.ts'
 import { withSortedProperties } from '../../client/topics/own-key.ts'
 import { checkTopicName, type Target, type Topic } from '../../client/topics/topic.ts'
-import { Dataflow, deadLetterOf } from '../graph/dataflow.ts'
+import { Dataflow, deadLetterOf, partsOf } from '../graph/dataflow.ts'
 import { changelogOf } from '../graph/definition.ts'
-import { type Edge, type Node, type Part, partsOf, type RecordInfo } from '../graph/graph.ts'
+import { type Edge, type Node, type Part, type RecordInfo, storeNode } from '../graph/graph.ts'
 import { withPendingStores } from '../graph/stages.ts'
 import { ValueGuard } from '../graph/value-guard.ts'
 import { rowCodecOf } from '../stores/foreign-records.ts'
@@ -40,8 +40,8 @@ import type { EachFunction, EachOptions } from './calls/each-types.ts'
 import type { MapAsyncOptions, SinkOptions } from './calls/options.ts'
 import { derivedTables } from './derived-tables.ts'
 import { addEach } from './each-wiring.ts'
-import { streamJoins, tableOperators, type Wiring } from './joins/join-wiring.ts'
-import { globalTableOf, isGlobal, type Lookup, lookup } from './joins/lookup.ts'
+import { streamJoins, tableOperators } from './joins/join-wiring.ts'
+import { GLOBAL, isGlobal, type Lookup, lookup } from './joins/lookup.ts'
 import {
   filter,
   flatMap,
@@ -158,39 +158,9 @@ export interface Stream<K, V> {
     run: EachFunction<K, Exclude<V, null>, S, NoInfer<O>>,
   ): HandlerStream<K, S, O>
   /** An inner stream-table join on the record's key. Records with no matching row are dropped. */
-  lookup<W, R>(
-    this: Keyed<K, Stream<K, V>>,
-    table: Table<K, W> | GlobalTable<K, W>,
-    join: (value: V, row: W, key: K) => R,
-  ): Stream<K, R>
-  lookup<K2, W, R>(
-    table: GlobalTable<K2, W>,
-    options: LookupByOptions<K, V, NoInfer<K2>>,
-    join: (value: V, row: W, key: K) => R,
-  ): Stream<K, R>
-  lookup<W, R>(
-    this: Keyed<K, Stream<K, V>>,
-    table: Table<K, W> | GlobalTable<K, W>,
-    options: LookupOptions,
-    join: (value: V, row: W, key: K) => R,
-  ): Stream<K, R>
+  readonly lookup: StreamLookup<K, V, never>
   /** A left stream-table join on the record's key. `row` is undefined if there is no match. */
-  leftLookup<W, R>(
-    this: Keyed<K, Stream<K, V>>,
-    table: Table<K, W> | GlobalTable<K, W>,
-    join: (value: V, row: W | undefined, key: K) => R,
-  ): Stream<K, R>
-  leftLookup<K2, W, R>(
-    table: GlobalTable<K2, W>,
-    options: LookupByOptions<K, V, NoInfer<K2>>,
-    join: (value: V, row: W | undefined, key: K) => R,
-  ): Stream<K, R>
-  leftLookup<W, R>(
-    this: Keyed<K, Stream<K, V>>,
-    table: Table<K, W> | GlobalTable<K, W>,
-    options: LookupOptions,
-    join: (value: V, row: W | undefined, key: K) => R,
-  ): Stream<K, R>
+  readonly leftLookup: StreamLookup<K, V, undefined>
   /**
    * An inner stream-stream join: each pair of records with the same key whose timestamps fit the
    * window has a result. `name` identifies the buffers of both sides.
@@ -249,6 +219,26 @@ export interface DistinctOptions<K, V> {
 }
 
 type Branches<K, V> = { readonly [name: string]: (value: V, key: K, record: RecordInfo) => boolean }
+
+/** `NoRow` is `undefined` if a record without a row has a result. */
+interface StreamLookup<K, V, NoRow> {
+  <W, R>(
+    this: Keyed<K, Stream<K, V>>,
+    table: Table<K, W> | GlobalTable<K, W>,
+    join: (value: V, row: W | NoRow, key: K) => R,
+  ): Stream<K, R>
+  <K2, W, R>(
+    table: GlobalTable<K2, W>,
+    options: LookupByOptions<K, V, NoInfer<K2>>,
+    join: (value: V, row: W | NoRow, key: K) => R,
+  ): Stream<K, R>
+  <W, R>(
+    this: Keyed<K, Stream<K, V>>,
+    table: Table<K, W> | GlobalTable<K, W>,
+    options: LookupOptions,
+    join: (value: V, row: W | NoRow, key: K) => R,
+  ): Stream<K, R>
+}
 
 /** `NoLeft` and `NoRight` are `undefined` if that side can be missing from a result. */
 type StreamJoin<K, V, NoLeft, NoRight> = <W, R>(
@@ -452,16 +442,23 @@ export interface GlobalTable<K, V> {
   readonly row?: (key: K) => V
 }
 
+const AGGREGATE_WINDOWS = {
+  time: aggregateTimeWindows,
+  sliding: aggregateSlidingWindows,
+  session: aggregateSessions,
+}
 const FOR_EVER = { sizeMs: 0, lagMs: 0, reachMs: 0, retentionMs: undefined }
 
 type AnyStream = Stream<unknown, unknown>
 type AnyCodec = Codec<unknown>
 type AnyTopic = Topic<unknown, unknown>
 
+/** What the operators that consist of several nodes use to add them to the topology. */
+export type Wiring = Omit<Flow, 'stream' | 'table' | 'finish'>
+
 /** Builds the topology from the operators that a program declares. */
 export class Flow {
-  readonly #app: string
-  readonly wiring: Wiring
+  readonly app: string
   readonly nodes: Node[] = []
   readonly globals: Store[] = []
   readonly guards = new Map<string, ValueGuard>()
@@ -470,37 +467,18 @@ export class Flow {
   readonly #streams = new Map<string, { topic: Topic<unknown, unknown>; stream: AnyStream }>()
 
   constructor(app: string) {
-    this.#app = app
-    this.wiring = {
-      app,
-      json: storedJson,
-      add: (node) => this.#add(node),
-      guarded: (name, fold, codec) => this.#guarded(name, fold, codec),
-      claim: (name) => this.#claim(name),
-      store: (name, key, value) => this.#store(name, key, value),
-      repartition: (from, topic) => this.#repartition(from, topic),
-      feedback: (topic) => this.#add(source({ ...sourceOf(topic, true, {}), isAddressed: true })),
-      hasDeadLetter: (node) => deadLetterOf(new Dataflow(partsOf(this.nodes)), node) !== undefined,
-      stream: (output) => this.#streamFrom(output),
-      queryable: (node) => queryable(node, { isState: true }),
-      table: (node) => this.#tableOf(node, node.store!.key, node.store!.value),
-      edgeOf: (made) => {
-        const edge = edgeOf(made)
-        if (!isGlobal(edge.node)) return edge
-        throw new UserError(`${edge.node.name} is a global table, which only lookups can use`)
-      },
-    }
+    this.app = app
   }
 
   stream<K, V>(topic: Topic<K, V>, options: StreamOptions): Stream<K, V> {
     checkOptionNames(`stream() of ${topic.name}`, options, STREAM_OPTIONS)
     const known = this.#streams.get(topic.name)
-    if (known !== undefined && known.topic !== topic) throw readTwice(this.#app, topic.name)
+    if (known !== undefined && known.topic !== topic) throw readTwice(this.app, topic.name)
     if (known !== undefined) {
       checkSameOptions(edgeOf(known.stream).node.source!, options)
       return known.stream as Stream<K, V>
     }
-    const from = this.#add(source(sourceOf(topic as Topic<unknown, unknown>, false, options)))
+    const from = this.add(source(sourceOf(topic as Topic<unknown, unknown>, false, options)))
     const value = keptValueOf(topic as AnyTopic)
     const stream = this.#streamOf(from, topic.key as AnyCodec | undefined, value)
     this.#streams.set(topic.name, { topic: topic as Topic<unknown, unknown>, stream })
@@ -516,15 +494,15 @@ export class Flow {
     if (options.global === true) return this.#global(name, topic as AnyTopic, options) as never
     if ('startAt' in options && options.startAt !== undefined)
       throw new UserError(`table ${name} needs all its rows, so it has no startAt`)
-    if (this.#streams.has(topic.name)) throw readTwice(this.#app, topic.name)
-    const node = this.#add(
+    if (this.#streams.has(topic.name)) throw readTwice(this.app, topic.name)
+    const node = this.add(
       tableOf(sourceOf(topic as Topic<unknown, unknown>, false, options), {
-        ...this.#store(name, key, value),
+        ...this.store(name, key, value),
         changelog: topic.name,
         isCopy: true,
       }),
     )
-    const table = this.#tableOf(node, key, value)
+    const table = this.tableOf(node)
     this.#streams.set(topic.name, { topic: {} as Topic<unknown, unknown>, stream: table as never })
     return table as Table<K, V>
   }
@@ -534,7 +512,7 @@ export class Flow {
     keepEveryUpdate(new Dataflow(partsOf(this.nodes)))
     return withPendingStores(partsOf(this.nodes), (name, { edge, table }) => {
       const codec = entryCodec(edge?.key, edge?.value ?? table?.store?.value)
-      const store = this.#store(name, table?.store?.key ?? storedJson, codec)
+      const store = this.store(name, table?.store?.key ?? storedJson, codec)
       return { ...store, kind: 'pending', isPlaced: false }
     })
   }
@@ -542,44 +520,61 @@ export class Flow {
   #global(name: string, topic: AnyTopic, options: TableOptions): GlobalTable<unknown, unknown> {
     const other = Object.keys(options).find((option) => option !== 'global')
     if (other !== undefined) throw new UserError(`${other} does not apply to global table ${name}`)
-    const own = this.#store(name, withSortedProperties(topic.key!), topic.value)
+    const own = this.store(name, withSortedProperties(topic.key!), topic.value)
     const store = { ...own, changelog: topic.name, isCopy: true, isPlaced: false, isGlobal: true }
     this.globals.push(store)
-    return queryable(globalTableOf(store), { isGlobal: true } as const)
+    return queryable(storeNode(GLOBAL, store), { isGlobal: true } as const)
   }
 
-  #add<T extends Node>(node: T): T {
+  /** Looks up a stream or table that the program has passed. */
+  edgeOf(made: object): Edge {
+    const edge = edgeOf(made)
+    if (!isGlobal(edge.node)) return edge
+    throw new UserError(`${edge.node.name} is a global table, which only lookups can use`)
+  }
+
+  /** Returns the object through which a handler's state is queried. */
+  stateOf(node: Node): object {
+    return queryable(node, { isState: true })
+  }
+
+  /** Whether the records that reach a node have a dead-letter topic. */
+  hasDeadLetter(node: Node): boolean {
+    return deadLetterOf(new Dataflow(partsOf(this.nodes)), node) !== undefined
+  }
+
+  add<T extends Node>(node: T): T {
     this.nodes.push(node)
     return node
   }
 
   #addSum(node: Node, fold: Fold): Node {
-    return this.#add(Object.assign(node, { ignoresValues: fold === COUNT }))
+    return this.add(Object.assign(node, { ignoresValues: fold === COUNT }))
   }
 
   /** Writes to a repartition topic and returns the node that reads it. */
-  #repartition(from: Edge, topic: Topic<unknown, unknown>, keyOf?: Change): Node {
-    this.#add(sink(from, topic, true, keyOf))
-    return this.#add(source(sourceOf(topic, true, {})))
+  repartition(from: Edge, topic: Topic<unknown, unknown>, keyOf?: Change): Node {
+    this.add(sink(from, topic, true, keyOf))
+    return this.add(source(sourceOf(topic, true, {})))
   }
 
   /** `value` is undefined for values computed by a user function, which are written as JSON. */
   #streamOf(node: Node, key: AnyCodec | undefined, value?: AnyCodec, port = 'results'): AnyStream {
-    return this.#streamFrom({ node, port, key, value })
+    return this.streamFrom({ node, port, key, value })
   }
 
   #updatesOf(node: Node, key: AnyCodec, value: AnyCodec, options: UpdatesOptions = {}): AnyStream {
     const isPerCommit = options.every === 'commit'
     const port = portOf(options)
-    return this.#streamFrom({ node, port, key, value, isUpdates: true, isPerCommit })
+    return this.streamFrom({ node, port, key, value, isUpdates: true, isPerCommit })
   }
 
-  #streamFrom(output: Edge): AnyStream {
+  streamFrom(output: Edge): AnyStream {
     const value = output.value && storedCodecOf(output.value)
     const from: Edge = { ...output, value, serial: this.#streamCount++ }
     const { key } = from
-    const next = (made: Node) => this.#streamOf(this.#add(made), key)
-    const same = (made: Node) => this.#streamOf(this.#add(made), key, value)
+    const next = (made: Node) => this.#streamOf(this.add(made), key)
+    const same = (made: Node) => this.#streamOf(this.add(made), key, value)
     const joinWith =
       (isLeft: boolean) =>
       (table: object, ...rest: [Join] | [object, Join]) => {
@@ -597,7 +592,7 @@ export class Flow {
       flatMap: (change: RecordFunction<Iterable<unknown>>) => next(flatMap(from, change)),
       ...this.#callers(from, key),
       split: (branches: Record<string, Test>) => {
-        const made = this.#add(split(from, Object.entries(branches)))
+        const made = this.add(split(from, Object.entries(branches)))
         return Object.fromEntries(
           [...Object.keys(branches), 'rest'].map((name) => {
             return [name, this.#streamOf(made, key, value, name)]
@@ -609,16 +604,16 @@ export class Flow {
       keyBy: (name: string, keyOf: Change, keys: AnyCodec, given = value ?? storedJson) => {
         const newKey = keyCodecOf(keys)
         const codec = storedCodecOf(given)
-        const topic = { name: `${this.#app}-${name}-repartition`, key: newKey, value: codec }
-        this.#claim(name)
-        return this.#streamOf(this.#repartition(from, topic, keyOf), newKey, codec)
+        const topic = { name: `${this.app}-${name}-repartition`, key: newKey, value: codec }
+        this.claim(name)
+        return this.#streamOf(this.repartition(from, topic, keyOf), newKey, codec)
       },
       to: (topic: Topic<unknown, unknown>, keyOf?: Change) => {
-        this.#add(sink(from, topic, false, keyOf))
+        this.add(sink(from, topic, false, keyOf))
       },
       lookup: joinWith(false),
       leftLookup: joinWith(true),
-      ...streamJoins(this.wiring, from),
+      ...streamJoins(this, from),
       ...this.#byKey(from),
     }
     edges.set(stream, from)
@@ -629,9 +624,9 @@ export class Flow {
   #byKey(from: Edge) {
     const sumsOf = (input: Edge, detail: Detail = {}) => {
       return this.#sums((name, fold, codec, meaning) => {
-        const own = this.#store(name, keyOf(from, name), codec)
+        const own = this.store(name, keyOf(from, name), codec)
         const store = { ...own, ...meaning, ...detail }
-        return this.#tableOf(this.#addSum(aggregate(input, store, fold), fold), store.key, codec)
+        return this.tableOf(this.#addSum(aggregate(input, store, fold), fold))
       }, from.value)
     }
     return {
@@ -645,7 +640,7 @@ export class Flow {
         const { by, within } = options
         const withinMs = within === undefined ? undefined : Math.ceil(durationMs(within))
         const untilMs = withinMs === undefined ? undefined : (ms: number) => ms + withinMs
-        return this.#streamFrom(this.#distinct(from, name, { by, untilMs }))
+        return this.streamFrom(this.#distinct(from, name, { by, untilMs }))
       },
       window: (windows: AnyWindows) => ({
         ...this.#windowed(from, windows),
@@ -670,27 +665,22 @@ export class Flow {
 
   #distinct(from: Edge, name: string, options: Distinct): Edge {
     const own = {
-      ...this.#store(name, keyOf(from, name), storedJson),
+      ...this.store(name, keyOf(from, name), storedJson),
       isPlaced: false,
       hasKeyPrefix: true,
       form: `the keys of distinct${options.by === undefined ? '' : ' with the results of by'}`,
     }
     const store = options.untilMs === undefined ? own : withDeadlines(own, options.untilMs)
-    const node = this.#add(distinct(from, store, options))
+    const node = this.add(distinct(from, store, options))
     return { node, port: 'results', key: from.key, value: from.value }
   }
 
   #windowed(from: Edge, windows: AnyWindows, detail: Detail = {}) {
     return this.#sums((name, fold, codec, meaning): object => {
-      const own = this.#store(name, keyOf(from, name), codec)
+      const own = this.store(name, keyOf(from, name), codec)
       const store = { ...own, ...spanOf(windows), ...meaning, ...detail }
-      const made =
-        windows.kind === 'time'
-          ? aggregateTimeWindows(from, store, windows, fold)
-          : windows.kind === 'sliding'
-            ? aggregateSlidingWindows(from, store, fold)
-            : aggregateSessions(from, store, fold as SessionFold)
-      return this.#windowsOf(this.#addSum(made, fold), store.key, codec)
+      const made = AGGREGATE_WINDOWS[windows.kind](from, store, fold)
+      return this.#windowsOf(this.#addSum(made, fold))
     }, from.value)
   }
 
@@ -699,13 +689,13 @@ export class Flow {
     return {
       mapAsync: (name: string, change: AsyncChange, options: MapAsyncOptions = {}) => {
         checkOptionNames(name, options, MAP_ASYNC_OPTIONS)
-        this.#claim(name)
-        return this.#streamOf(this.#add(mapAsync(from, name, change, options)), key)
+        this.claim(name)
+        return this.#streamOf(this.add(mapAsync(from, name, change, options)), key)
       },
       sink: (name: string, write: Write, options: SinkOptions = {}) => {
         checkOptionNames(name, options, SINK_OPTIONS)
-        this.#claim(name)
-        this.#add(batchedSink(from, name, write, options))
+        this.claim(name)
+        this.add(batchedSink(from, name, write, options))
       },
       each: (
         name: string,
@@ -714,13 +704,13 @@ export class Flow {
       ) => {
         checkOptionNames(name, options, EACH_OPTIONS)
         const inputs = { edges: [from], key, isUndecoded: false, keyless: 'its input topic' }
-        return addEach(this.wiring, name, inputs, options, run)
+        return addEach(this, name, inputs, options, run)
       },
     }
   }
 
   /** Wraps an aggregation function, so that a result that cannot be stored fails its record. */
-  #guarded<F extends Fold & Partial<SessionFold>>(name: string, fold: F, codec: AnyCodec): F {
+  guarded<F extends Fold & Partial<SessionFold>>(name: string, fold: F, codec: AnyCodec): F {
     const guard = new ValueGuard(storedCodecOf(codec))
     this.guards.set(name, guard)
     const add: Join = (sum, value, key) =>
@@ -741,63 +731,67 @@ export class Flow {
       reduce: (name: string, add: Join, codec = sumCodec) => {
         const join: Join = (a, b, key) => (a === undefined ? b : add(a, b, key))
         const fold = { init: () => undefined, add: join, merge: join }
-        return make(name, this.#guarded(name, fold, codec), codec)
+        return make(name, this.guarded(name, fold, codec), codec)
       },
       aggregate: (name: string, sum: SessionFold, codec = storedJson) => {
-        return make(name, this.#guarded(name, sum, codec), codec)
+        return make(name, this.guarded(name, sum, codec), codec)
       },
       top: (name: string, count: number, score: Score, item = value ?? storedJson) => {
         const codec = listCodec(storedCodecOf(item))
-        const fold = this.#guarded(name, topFold(name, count, score), codec)
+        const fold = this.guarded(name, topFold(name, count, score), codec)
         return make(name, fold, codec, { detail: `of the top ${count}` })
       },
     }
   }
 
-  #tableOf(node: Node, key: AnyCodec, value: AnyCodec): Table<unknown, unknown> {
+  tableOf(node: Node): Table<unknown, unknown> {
+    const { key, value } = node.store!
     return queryable(node, {
-      ...tableOperators(this.wiring, node),
-      ...derivedTables(this.wiring, node),
+      ...tableOperators(this, node),
+      ...derivedTables(this, node),
       updates: (options?: UpdatesOptions) => this.#updatesOf(node, key, value, options),
     }) as unknown as Table<unknown, unknown>
   }
 
-  #windowsOf(node: Node, key: AnyCodec, value: AnyCodec) {
+  #windowsOf(node: Node) {
+    const { key, value } = node.store!
     const windowed = windowedKeys(key)
     return queryable(node, {
       updates: (options?: UpdatesOptions) => this.#updatesOf(node, windowed, value, options),
       final: () => this.#streamOf(node, windowed, value, 'final'),
       late: () => this.#streamOf(node, key, undefined, 'late'),
       top: (name: string, count: number, score: Score) => {
-        const rows = this.#add(byWindow({ node, port: 'final' }))
+        const rows = this.add(byWindow({ node, port: 'final' }))
         const topic = {
-          name: `${this.#app}-${name}-repartition`,
+          name: `${this.app}-${name}-repartition`,
           key: storedJson,
-          value: rowCodec(key, node.store!.value),
+          value: rowCodec(key, value),
         }
-        const gathered = this.#repartition({ node: rows, port: 'results' }, topic)
+        const gathered = this.repartition({ node: rows, port: 'results' }, topic)
         const instants = tumbling(1, { grace: 0, retention: 1 })
         const ofWindows = this.#windowed({ ...topic, node: gathered, port: 'results' }, instants)
         const best = ofWindows.top(name, count, (row) =>
           score((row as Row).value, (row as Row).key),
         )
-        const results = this.#add(ofWindow({ node: nodeOf(best), port: 'final' }))
+        const results = this.add(ofWindow({ node: nodeOf(best), port: 'final' }))
         return this.#streamOf(results, storedJson, listCodec(topic.value))
       },
     })
   }
 
-  #store(name: string, key: AnyCodec, codec: AnyCodec): Store {
-    this.#claim(name)
-    const changelog = changelogOf(this.#app, name)
+  /** Defines the store of a table, and reserves its name. */
+  store(name: string, key: AnyCodec, codec: AnyCodec): Store {
+    this.claim(name)
+    const changelog = changelogOf(this.app, name)
     const isPlaced = !('inner' in key)
     const value = storedCodecOf(codec)
     return { kind: 'table', name, key, value, changelog, isPlaced, isCopy: false, ...FOR_EVER }
   }
 
-  #claim(name: string): void {
+  /** Reserves an operator's name. */
+  claim(name: string): void {
     checkTopicName(name)
-    if (this.#names.has(name)) throw new UserError(`${this.#app} has two operators named '${name}'`)
+    if (this.#names.has(name)) throw new UserError(`${this.app} has two operators named '${name}'`)
     this.#names.add(name)
   }
 }

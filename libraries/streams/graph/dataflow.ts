@@ -29,6 +29,32 @@ export function memoized<T>(compute: (node: Node) => T): (node: Node) => T {
   return (node) => known.getOrInsertComputed(node, compute)
 }
 
+/** Divides items into the groups that links connect. Groups and items keep their order. */
+export function groupsOf<T>(items: readonly T[], links: readonly (readonly T[])[]): T[][] {
+  const linked = new Map(items.map((item) => [item, [] as T[]]))
+  for (const link of links) for (const item of link) linked.get(item)!.push(...link)
+  const groups = new Map<T, Set<T>>()
+  for (const item of items) {
+    const group = groups.get(item) ?? reachable([item], (one) => linked.get(one)!)
+    for (const member of group) groups.set(member, group)
+  }
+  return [...Map.groupBy(items, (item) => groups.get(item)).values()]
+}
+
+/** Splits the topology into sub-topologies at its repartition topics. */
+export function partsOf(all: readonly Node[]): Part[] {
+  const links = all.map((node) => {
+    const topic = node.source?.topic.name
+    const readers = all.filter(({ source }) => topic && source?.topic.name === topic)
+    return [node, ...node.inputs.map((edge) => edge.node), ...(node.reads ?? []), ...readers]
+  })
+  return groupsOf(all, links).map((nodes) => ({
+    nodes,
+    sources: nodes.filter(({ source }) => source !== undefined),
+    stores: nodes.filter(({ store }) => store !== undefined),
+  }))
+}
+
 export class Dataflow {
   readonly parts: readonly Part[]
   readonly nodes: readonly Node[]
@@ -49,14 +75,14 @@ export class Dataflow {
     for (const node of this.nodes) this.#takers.set(node, [])
     for (const node of this.nodes) {
       for (const edge of node.inputs) this.#takers.get(edge.node)!.push({ node, edge })
-      if (node.sink?.isOwn === true) this.#addWriter(node, node.sink.topic)
+      if (node.sink?.isOwn === true) this.writers.getOrInsert(node.sink.topic, []).push(node)
     }
     // A topic that cannot be ordered is read like that of another program.
     for (const node of this.nodes) {
       for (const topic of node.sendsTo ?? (node.sink?.isOwn === false ? [node.sink.topic] : [])) {
         if (this.sourcesOf(topic).length === 0) continue
         if (!this.isFeedback(node, topic) && !this.hasOwnTime(node, topic))
-          this.#addWriter(node, topic)
+          this.writers.getOrInsert(topic, []).push(node)
       }
     }
   }
@@ -146,10 +172,6 @@ export class Dataflow {
     if (isStateful(node) || this.writtenBy(node).length > 0) return true
     return this.takers(node).some((taker) => this.needsOrder(taker.node))
   })
-
-  #addWriter(node: Node, topic: string): void {
-    this.writers.set(topic, [...(this.writers.get(topic) ?? []), node])
-  }
 }
 
 export const isStateful = ({ store, reads = [] }: Node) => store !== undefined || reads.length > 0

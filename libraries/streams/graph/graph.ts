@@ -276,18 +276,17 @@ export interface TaskContext {
   valueBytes(): Buffer | null | undefined
   /** Returns the function with which a lookup finds its record's row, or waits for it. */
   finder(waitMs: number | undefined): (key: unknown, timestampMs: EventMs) => unknown
-  global(store: Store): CommittedStore
   load(store: Store): LoadedStore
-  /** Registers an operator's state. Called once, while the operator opens. */
-  keep(node: Node, keeper: Keeper): void
+  /** Registers the operator's state while it opens, or that of a node whose store it operates. */
+  keep(keeper: Keeper, owner?: Node): void
   /** Returns a row as of a stamp, by default that of the current step. */
   rowOf(table: Node, key: unknown, at?: Stamp): Row
   /** Set if a table must report each row before it changes, with the new timestamp and value. */
   readonly beforeChange: ((key: unknown, row: Row, ms: EventMs, next: unknown) => void) | undefined
   /** If the current step is dead-lettered, runs these as steps until one of them succeeds. */
   ifFailed(...recoveries: (() => void)[]): void
-  /** Counts a record that an operator drops. */
-  drop(node: Node, reason: DropReason): void
+  /** Counts a record that the operator drops. */
+  drop(reason: DropReason): void
 }
 
 /** A sub-topology: connected operators whose inputs must be processed by the same instance. */
@@ -303,31 +302,7 @@ export function topicsOf({ sources }: Part): string[] {
   return [...new Set(sources.map(({ source }) => source!.topic.name))]
 }
 
-/** Splits the topology into sub-topologies at its repartition topics. */
-export function partsOf(nodes: readonly Node[]): Part[] {
-  const part = new Map<Node, Node[]>()
-  for (const node of nodes) {
-    let own: Node[] = [node]
-    const topic = node.source?.topic.name
-    const sameTopic = [...part.keys()].filter(({ source }) => topic && source?.topic.name === topic)
-    const inputs = node.inputs.map((edge) => edge.node)
-    for (const feeding of [...inputs, ...(node.reads ?? []), ...sameTopic]) {
-      const other = part.get(feeding)!
-      if (other === own) continue
-      // Merge into the older group, so that sub-topologies are ordered by their first node.
-      for (const moved of own) part.set(moved, other)
-      other.push(...own)
-      own = other
-    }
-    part.set(node, own)
-  }
-  const order = new Map(nodes.map((node, at) => [node, at]))
-  return [...new Set(part.values())].map((found) => {
-    const inOrder = [...found].sort((a, b) => order.get(a)! - order.get(b)!)
-    return {
-      nodes: inOrder,
-      sources: inOrder.filter(({ source }) => source !== undefined),
-      stores: inOrder.filter(({ store }) => store !== undefined),
-    }
-  })
+/** Creates a node that receives no records, and only owns a store that other operators use. */
+export function storeNode(kind: string, store: Store): Node {
+  return { kind, name: store.name, inputs: [], store, open: () => () => {} }
 }

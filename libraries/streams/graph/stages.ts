@@ -9,7 +9,7 @@
 
 import type { Store } from '../stores/store.ts'
 import { Dataflow, memoized, tablesOf } from './dataflow.ts'
-import type { Edge, Node, Part, Pending } from './graph.ts'
+import { type Edge, type Node, type Part, type Pending, storeNode } from './graph.ts'
 
 export interface Stage {
   /** Lanes are numbered across the application, in the order in which they see a stamp. */
@@ -80,12 +80,8 @@ export function withPendingStores(
       const { length } = added.filter(({ name }) => name!.startsWith(wanted))
       const store = storeOf(length === 0 ? wanted : `${wanted}-${length + 1}`, pending)
       added.push({
-        kind,
-        name: store.name,
-        inputs: [],
-        store,
+        ...storeNode(kind, store),
         pending,
-        open: () => () => {},
         ...(pending.edge && { holdsWork: WAITING }),
       })
     }

@@ -4,8 +4,7 @@
  *
  * Invariant: this module only reads. It neither ends nor waits for the transactions of others.
  */
-import type { PlacementDeps } from '../topics/placed-state.ts'
-import type { Facts } from './verdict.ts'
+
 import type { Reason } from '../doubts.ts'
 import { changelogOf } from '../graph/definition.ts'
 import type { Position } from '../partition.ts'
@@ -15,7 +14,9 @@ import { FirstRows } from '../state/first-rows.ts'
 import { type Probe, ROWS_MAX, RowSample } from '../stores/row-sample.ts'
 import type { Store } from '../stores/store.ts'
 import { sourceOf } from '../stores/store-form.ts'
+import type { PlacementDeps } from '../topics/placed-state.ts'
 import { changedFunction, compareSample, probesOf } from './task-stores.ts'
+import type { Facts } from './verdict.ts'
 
 /** How often a partition is compared, if its owner always commits at the wrong moment. */
 const ROUNDS_MAX = 20
@@ -35,7 +36,9 @@ interface Subject {
 /** Throws KafkaError or ClientError. */
 export async function changedFunctions(deps: Deps, facts: Facts): Promise<Reason[]> {
   const changed: Reason[] = []
-  let pending = (await Promise.all(facts.positions.map((one) => subjectsOf(deps, facts, one)))).flat()
+  let pending = (
+    await Promise.all(facts.positions.map((one) => subjectsOf(deps, facts, one)))
+  ).flat()
   const stableEnds = () => Promise.all(pending.map(({ changelog }) => changelog.stableEnd()))
   for (let round = 0; round < ROUNDS_MAX && pending.length > 0; round++) {
     // A running instance may be committing, so the samples belong to the rows at either offset.

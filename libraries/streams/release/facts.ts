@@ -166,13 +166,10 @@ export async function isDrained(cluster: Cluster, app: Definition): Promise<bool
 
 /** Returns the repartition topics that have an unprocessed record after one of the positions. */
 async function withRecords(cluster: Cluster, positions: readonly Position[]): Promise<string[]> {
-  const topics: string[] = []
-  for (const position of positions) {
-    const { topic } = position
-    if (topics.includes(topic) || !(await exists(cluster, topic))) continue
-    if (await hasRecord(cluster, position)) topics.push(topic)
-  }
-  return topics
+  const found = await filtered(positions, async (position) => {
+    return (await exists(cluster, position.topic)) && hasRecord(cluster, position)
+  })
+  return [...new Set(found.map(({ topic }) => topic))]
 }
 
 async function hasRecord(cluster: Cluster, position: Position): Promise<boolean> {

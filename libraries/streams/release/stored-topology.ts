@@ -1,6 +1,5 @@
 /** Keeps the description of an application in the cluster, and stores a version that may start. */
 
-import { misplacedState } from '../topics/partitioner-choice.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import { conflict } from '../../client/admin/stream-apps.ts'
 import { CHECKPOINTS } from '../../client/admin/stream-topics.ts'
@@ -13,9 +12,9 @@ import { type Definition, hasState, inputsOf, isPinned, startAtOf } from '../gra
 import { internalTopicsOf } from '../graph/topics.ts'
 import type { Output, Position, TopicPartition } from '../partition.ts'
 import type { SchemaWaiter } from '../stores/schema-codecs.ts'
-import { prepareInternalTopic } from '../topics/internal-topic.ts'
+import { notesTopic, prepareInternalTopic } from '../topics/internal-topic.ts'
+import { misplacedState } from '../topics/partitioner-choice.ts'
 import { PLACEMENT_NOTE } from '../topics/placed-state.ts'
-import { partitionsOfMade } from '../topics/topic-setup.ts'
 import { changedFunctions } from './changed-functions.ts'
 import type { Checkpoints } from './checkpoints.ts'
 import { entriesOf, factsOf } from './facts.ts'
@@ -272,10 +271,7 @@ export class StoredTopology {
   }
 
   async #prepareTopic(): Promise<void> {
-    if (this.#isPrepared) return
-    const own = { name: this.#topic, partitions: 1, configs: { 'cleanup.policy': 'compact' } }
-    await prepareInternalTopic(this.#cluster, own)
-    await partitionsOfMade(this.#cluster, this.#topic)
+    if (!this.#isPrepared) await prepareInternalTopic(this.#cluster, notesTopic(this.#topic))
     this.#isPrepared = true
   }
 

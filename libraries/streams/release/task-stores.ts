@@ -13,7 +13,7 @@ import {
   type StoreSource,
   UNCOMMITTED,
 } from '../state/committed-store.ts'
-import { topicSourceOf } from '../stores/foreign-records.ts'
+import { keysSourceOf, topicSourceOf } from '../stores/foreign-records.ts'
 import { KeyCodecCheck } from '../stores/key-codec-check.ts'
 import { type Probe, RowSample, type Verdict } from '../stores/row-sample.ts'
 import type { SchemaWaiter } from '../stores/schema-codecs.ts'
@@ -231,7 +231,7 @@ async function loadTable(access: StoreAccess, app: Definition, store: Store, pos
   if (await hasCurrentChangelog(access, store, position)) {
     if (!(await access.mayLackTombstones?.(source, position)))
       return { committed: await access.open(backup, partition) }
-    return loadWithStaleRows(access, allKeysSourceOf(source), backup, partition)
+    return loadWithStaleRows(access, keysSourceOf(source, 'all'), backup, partition)
   }
   const rows = new Map<string, StoredValue | null>()
   const onGap = () => rejectLostRows(access, app, store, position)
@@ -260,14 +260,6 @@ export async function hasCurrentChangelog(
   if (loggedAs !== undefined) return loggedAs === store.name
   const backup = { name: store.name, changelog: access.backupOf(store)! }
   return !access.isCompacted(topic) && !(await access.isEmpty(backup, partition))
-}
-
-/** Describes a store that has every key for which a topic has a record, even a tombstone. */
-function allKeysSourceOf({ name, changelog, rewrite }: StoreSource): StoreSource {
-  const withoutValue: StoreSource['rewrite'] = async (record) => {
-    return { ...(rewrite ? await rewrite(record) : record), value: Buffer.alloc(0) }
-  }
-  return { name: `${name}+all`, changelog, isRebuilt: true, rewrite: withoutValue }
 }
 
 /** Restores a table from its changelog, and finds the rows whose keys `source` lacks. */

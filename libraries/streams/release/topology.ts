@@ -3,12 +3,12 @@
  * be compared with the one before it.
  */
 
-import { isRepartitionTopic } from '../../client/admin/stream-topics.ts'
+import { isRepartitionTopic, TOPOLOGY_SUFFIX } from '../../client/admin/stream-topics.ts'
 import { isExact } from '../../client/topics/own-key.ts'
 import { operatorOf, type Reason } from '../doubts.ts'
 import { ROW_CHANGES } from '../flow/tables/table.ts'
 import { type Dataflow, externalTopicsOf, reachable, upstreamOf } from '../graph/dataflow.ts'
-import { changelogOf, type Definition, inputsOf } from '../graph/definition.ts'
+import { type Definition, inputsOf } from '../graph/definition.ts'
 import type { HeldWork, Node } from '../graph/graph.ts'
 import { declaredIn } from '../graph/partitioners.ts'
 import type { Position } from '../partition.ts'
@@ -45,9 +45,7 @@ export type Topology = Readonly<Record<string, OperatorState>>
 export const [TOPOLOGY_KEY, HANDOVER_KEY] = ['topology', 'handover']
 export const idKeyOf = (topic: string): string => `id ${topic}`
 
-export function topologyTopicOf(app: string): string {
-  return changelogOf(app, '__topology')
-}
+export const topologyTopicOf = (app: string): string => app + TOPOLOGY_SUFFIX
 
 /** Returns the key of the record which says that a task has given its rows to an added operator. */
 export function builtKeyOf(name: string, { addedCount }: OperatorState, partition: number): string {

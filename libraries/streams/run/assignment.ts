@@ -28,7 +28,7 @@ import { StoreOpener } from '../state/store-opener.ts'
 import { StateError } from '../state-error.ts'
 import { querySourceOf } from '../stores/foreign-records.ts'
 import type { Remote } from '../tasks/queries.ts'
-import { TopicIds } from '../topics/topic-watch.ts'
+import { TopicIds } from '../topics/topic-ids.ts'
 import { AGAIN_MS, type CommitListener, CommitLoop } from './commit-loop.ts'
 import { Fetcher } from './fetcher.ts'
 import { Membership } from './membership.ts'
@@ -147,17 +147,16 @@ export class Assignment implements Holder, CommitListener {
     const startAt = topology.wasAdded(found) ? 'earliest' : startAtOf(app, topic)
     const from = offset ?? (await this.fetcher.startOf(found, startAt))
     const position = { topic, partition, offset: from, ...progressIn(metadata) }
-    const { facts } = topics
     const access: StoreAccess = {
       open: (source, at, end) => this.opener.open(source, at, end),
-      backupOf: (store) => facts.backupOf(store),
-      rowBytesMax: facts.rowBytesMax,
+      backupOf: (store) => topics.backupOf(store),
+      rowBytesMax: topics.rowBytesMax,
       topology: topology.topology,
       log: options.log,
       waiter: tasks.waiter,
       topologyKeys: () => topology.refresh(),
       onBuilt: (name) => topology.checkFollowed(name, position),
-      isCompacted: (name) => facts.isCompacted(name),
+      isCompacted: (name) => topics.isCompacted(name),
       mayLackTombstones: (source, at) => this.#mayLackTombstones(source, at),
       isEmpty: async (source, at) => isEmpty(await this.#changelog(source, at)),
     }
@@ -172,7 +171,7 @@ export class Assignment implements Holder, CommitListener {
 
   async #mayLackTombstones(source: StoreSource, position: Position): Promise<boolean> {
     const { partition, offset, reachedMs = -1 } = position
-    if (!this.#run.topics.facts.isCompacted(source.changelog)) return false
+    if (!this.#run.topics.isCompacted(source.changelog)) return false
     const topic = await this.#changelog(source, partition)
     if ((await topic.end()) <= offset) return false
     const isOld = this.#run.cluster.clock.nowMs() - reachedMs > (await topic.copyAgeMsMax())
@@ -305,7 +304,7 @@ export class Assignment implements Holder, CommitListener {
   }
 
   readonly remote: Remote = async (store, partition) => {
-    const changelog = store.isCopy ? this.#run.topics.facts.backupOf(store) : undefined
+    const changelog = store.isCopy ? this.#run.topics.backupOf(store) : undefined
     if (changelog !== undefined)
       return this.#copies.rowsOf({ name: store.name, changelog }, partition)
     const source = querySourceOf(store, this.#run.tasks.waiter)

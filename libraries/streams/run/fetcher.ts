@@ -1,6 +1,5 @@
 /** Fetches the open partitions of an instance, as far as their buffers have room. */
 
-import { QUEUED_BYTES_MAX } from '../tasks/record-queue.ts'
 import { conflict } from '../../client/admin/stream-apps.ts'
 import type { FetchedBatches } from '../../client/fetched-batches.ts'
 import {
@@ -12,6 +11,7 @@ import { outOfRange } from '../error-messages.ts'
 import { keyOf, type TopicPartition } from '../partition.ts'
 import { committedPositions } from '../predecessors.ts'
 import type { Input } from '../tasks/input.ts'
+import { QUEUED_BYTES_MAX } from '../tasks/record-queue.ts'
 import { QUIET_MS, type RunContext } from './run-context.ts'
 
 const FULL_PAUSE_MS = 10
@@ -87,7 +87,7 @@ export class Fetcher {
     const fetched = await this.#consumer.pollBatches()
     this.#listener.onFetched()
     if (this.#resets.size > 0) await this.#run.withRetries(() => this.#checkResets())
-    await this.#run.withRetries(() => topics.facts.prepare(fetched))
+    await this.#run.withRetries(() => topics.choosePartitioners(fetched))
     // Reports move the clock, which must not pass the records of a partition that was just added.
     const hasReports = fetched.some((batches) => this.#inputOf(batches)?.buffer !== undefined)
     if (hasReports && (await this.#run.withRetries(() => topics.checkGrowth())))

@@ -4,8 +4,9 @@
  */
 
 import { POLICY_VIOLATION, TOPIC_AUTHORIZATION_FAILED } from '../../../base/wire/errors.ts'
-import { deleteRecords } from '../../../base/wire/messages/21-delete-records.ts'
-import { check, hasCode } from '../../client/errors.ts'
+import { once, remoteRequests } from '../../client/admin/requests.ts'
+import { deleteBefore } from '../../client/admin/topics.ts'
+import { hasCode } from '../../client/errors.ts'
 import type { Log } from '../../client/observe/log.ts'
 import { logOnce } from '../log-once.ts'
 import { keyOf, type Position, type TopicPartition } from '../partition.ts'
@@ -94,18 +95,12 @@ export class Purge {
     { topic, partition }: TopicPartition,
     findOffset: () => Promise<number>,
   ): Promise<void> {
-    const { cluster } = this.#run
-    const { timeoutMs } = cluster.options
     try {
       const offset = await findOffset()
-      if (offset <= 0) return
-      const { leaderId } = await cluster.leader(topic, partition)
-      const topics = [{ name: topic, partitions: [{ partitionIndex: partition, offset }] }]
-      const response = await cluster.request(leaderId, deleteRecords, { topics, timeoutMs })
-      check(response.topics[0]!.partitions[0]!.errorCode, topic)
+      if (offset > 0)
+        await deleteBefore(once(remoteRequests(this.#run.cluster)), topic, partition, offset)
     } catch (error) {
       if (hasCode(error, [TOPIC_AUTHORIZATION_FAILED, POLICY_VIOLATION])) this.#onRejected(topic)
-      else cluster.suspect(topic)
     }
   }
 

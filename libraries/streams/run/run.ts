@@ -4,7 +4,6 @@
  * global tables. The other loops keep no state: they poll for what the tasks need to know.
  */
 
-import { SchemaWaiter } from '../stores/schema-codecs.ts'
 import { within } from '../../../base/clock.ts'
 import { messageOf } from '../../../base/errors.ts'
 import { PrometheusMetrics } from '../../../base/real/exposition.ts'
@@ -21,19 +20,15 @@ import { outlineOf } from '../release/outline.ts'
 import { StoredTopology } from '../release/stored-topology.ts'
 import type { AppHealth } from '../running.ts'
 import { StateError } from '../state-error.ts'
+import { SchemaWaiter } from '../stores/schema-codecs.ts'
 import type { Queries, Remote } from '../tasks/queries.ts'
 import { Tasks } from '../tasks/task-manager.ts'
 import { Spill } from '../time/spill.ts'
-import { TopicIds, TopicWatch } from '../topics/topic-watch.ts'
+import { ClusterTopics } from '../topics/cluster-topics.ts'
+import { TopicIds } from '../topics/topic-ids.ts'
 import { Assignment } from './assignment.ts'
 import { AppMetrics, familiesOf } from './metrics.ts'
-import {
-  OUTAGE_MS_MAX,
-  type Phase,
-  QUIET_MS,
-  type RunContext,
-  type RunOptions,
-} from './run-context.ts'
+import { OUTAGE_MS_MAX, type Phase, QUIET_MS, type RunOptions } from './run-context.ts'
 
 const RETRY_MS = 10
 const LAST_COMMIT_MS = 5000
@@ -45,14 +40,14 @@ const PARTITIONER_EVERY_MS = 1000
 const REPORTS_EVERY_MS = 200
 const TIMES_EVERY_MS = 1000
 
-export class Run implements RunContext {
+export class Run {
   /** Resolves when the application is closed, and rejects if it stops because of an error. */
   readonly finished: Promise<void>
   readonly cluster: Cluster
   readonly app: Definition
   readonly options: RunOptions
   readonly tasks: Tasks
-  readonly topics: TopicWatch
+  readonly topics: ClusterTopics
   readonly topology: StoredTopology
   readonly checkpoints: Checkpoints
   readonly stats = new AppMetrics()
@@ -71,7 +66,7 @@ export class Run implements RunContext {
     this.checkpoints = new Checkpoints(cluster, outlineOf(app))
     this.topology = new StoredTopology(cluster, app)
     const waiter = new SchemaWaiter(options.log)
-    this.topics = new TopicWatch({ cluster, app, notes: this.topology, waiter })
+    this.topics = new ClusterTopics({ cluster, app, notes: this.topology, waiter })
     this.tasks = this.#makeTasks(waiter)
     this.#assignment = new Assignment(this)
     this.finished = new Promise((resolve, reject) => {
@@ -88,7 +83,7 @@ export class Run implements RunContext {
       observer: { clock: this.cluster.clock, clientId: name, group: name, tracer },
       spill: new Spill({ ...disk, log, directory: `${disk.root}/${this.app.name}` }),
       clock: this.cluster.clock,
-      topics: this.topics.facts,
+      topics: this.topics,
       waiter,
       isEager: false,
       mayCommitInPart: this.options.guarantee === 'at-least-once',
@@ -164,7 +159,7 @@ export class Run implements RunContext {
     if (this.options.isDraining === true) void this.#repeat(() => this.#closeIfDrained())
     void this.#repeat(() => this.#watchPositions())
     void this.#repeat(async () => {
-      if (this.topics.facts.isUndecided) await this.topics.facts.readPartitioners()
+      if (this.topics.isUndecided) await this.topics.readPartitioners()
     }, PARTITIONER_EVERY_MS)
   }
 
@@ -272,6 +267,7 @@ export class Run implements RunContext {
       .then(async () => this.#settle!.reject(await advised))
   }
 
+  /** Stops the application because of an unrecoverable error. */
   async fail(error: unknown): Promise<void> {
     this.#fail(await withExplanation(error, this.cluster, this.app))
   }
@@ -286,6 +282,7 @@ export class Run implements RunContext {
     this.tasks.learnKeys(await committedPositions(this.cluster, this.app))
   }
 
+  /** Retries an operation until it succeeds or the brokers have been unreachable for minutes. */
   async withRetries<T>(attempt: () => Promise<T>): Promise<T> {
     let failingSinceMs: number | undefined
     for (;;) {

@@ -17,6 +17,7 @@ import {
   type JoinedMember,
   type Share,
 } from '../../client/assignor.ts'
+import { groupsOf } from '../graph/dataflow.ts'
 import { keyOf } from '../partition.ts'
 
 export interface TaskAssignorOptions {
@@ -196,29 +197,14 @@ function tasksOf(
     return takers.size > 0
   }
   let kind = 0
-  for (const topics of kindsOf(members)) {
+  const subscribed = [...new Set(members.flatMap((one) => [...one.topics]))].sort()
+  const coPartitioned = members.flatMap(({ together }) => together)
+  for (const topics of groupsOf(subscribed, coPartitioned)) {
     if (add(topics, kind++)) continue
     // During a rolling upgrade, it may be that no member subscribes to all topics of a group.
     for (const topic of topics) add([topic], kind++)
   }
   return tasks
-}
-
-/** Groups all subscribed topics so that co-partitioned topics are in the same list. */
-function kindsOf(members: readonly Member[]): readonly (readonly string[])[] {
-  const rows = new Map<string, string[]>()
-  for (const topic of [...new Set(members.flatMap((one) => [...one.topics]))].sort()) {
-    rows.set(topic, [topic])
-  }
-  for (const [first, ...others] of members.flatMap(({ together }) => together)) {
-    for (const other of others) {
-      const [row, added] = [rows.get(first!)!, rows.get(other)!]
-      if (row === added) continue
-      row.push(...added)
-      for (const topic of added) rows.set(topic, row)
-    }
-  }
-  return [...new Set(rows.values())].map((row) => row.sort())
 }
 
 /** Maps each partition to the members that claim it in the newest generation, usually one. */

@@ -17,6 +17,8 @@ import { sourceOf } from './store-form.ts'
 type AnyCodec = Codec<unknown>
 type Headers = readonly RecordHeader[]
 
+const NO_VALUE = Buffer.alloc(0)
+
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null
 
 /** The codec of a table's rows, if decoding them can lose something. */
@@ -86,4 +88,17 @@ export function topicSourceOf(store: Store, waiter: SchemaWaiter): StoreSource {
   let form = isExact(store.key) && !isRowCodec(store.value) ? '' : 'whole rows'
   if (store.key.name === 'json' || isPlainJson(store.value)) form = 'exact rows'
   return { ...sourceOf(store), form, rewrite: rewriterOf(store, waiter) }
+}
+
+/** Describes a store that has the key and the time of a topic's records, even of its tombstones. */
+export function keysSourceOf(
+  { name, changelog, rewrite }: StoreSource,
+  suffix: string,
+  keyOf = ({ key }: ConsumedRecord) => key,
+): StoreSource {
+  const withoutValue: StoreSource['rewrite'] = async (given) => {
+    const record = rewrite ? await rewrite(given) : given
+    return { ...record, key: keyOf(record), value: NO_VALUE }
+  }
+  return { name: `${name}+${suffix}`, changelog, isRebuilt: true, rewrite: withoutValue }
 }

@@ -14,16 +14,11 @@ import type { StoreSource } from '../state/committed-store.ts'
 import { storeKey } from '../state/layout.ts'
 import type { Store } from './store.ts'
 
-export type StoreForm = Pick<
-  Store,
-  'name' | 'changelog' | 'kind' | 'sizeMs' | 'isCopy' | 'accepts' | 'calendar'
->
-
 const HEADER = 'odradek.form'
 export const PENDING_FORM = 'pending records'
 
 /** These strings are stored in changelogs and must not change. */
-export function formOf({ kind, sizeMs, calendar }: StoreForm): string {
+export function formOf({ kind, sizeMs, calendar }: Store): string {
   if (calendar !== undefined) return calendar.name
   if (kind === 'window') return `windows of ${sizeMs} ms`
   if (kind === 'sliding') return `sliding windows of ${sizeMs} ms`
@@ -33,11 +28,11 @@ export function formOf({ kind, sizeMs, calendar }: StoreForm): string {
   return kind === 'session' ? 'sessions' : 'a table'
 }
 
-export function formHeaders(store: StoreForm): ConsumedRecord['headers'] {
+export function formHeaders(store: Store): ConsumedRecord['headers'] {
   return store.kind === 'table' ? [] : [{ key: HEADER, value: bytesOf(formOf(store)) }]
 }
 
-export function sourceOf(store: StoreForm): StoreSource & Required<Pick<StoreSource, 'storeKey'>> {
+export function sourceOf(store: Store): StoreSource & Required<Pick<StoreSource, 'storeKey'>> {
   const { name, changelog, kind, isCopy, accepts = () => true } = store
   const form = formOf(store)
   return {

@@ -3,6 +3,7 @@
  * table may be an export that applies to earlier times too, or the key may really have had no row.
  * Both give the same input, so the program must declare which it is.
  */
+
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import { durationText } from '../../../base/units.ts'
 import { conflict } from '../../client/admin/stream-apps.ts'
@@ -11,13 +12,13 @@ import type { Definition } from '../graph/definition.ts'
 import type { LoadedStore, Node, TaskContext } from '../graph/graph.ts'
 import type { Position } from '../partition.ts'
 import type { CommittedStore, StoreSource } from '../state/committed-store.ts'
+import { keysSourceOf } from '../stores/foreign-records.ts'
 import { keyTextOf } from '../stores/store-cache.ts'
 import { JUMP_MS } from '../time/partition-clock.ts'
 import type { EventMs } from '../time/stamp.ts'
 
 type RowOf = TaskContext['rowOf']
 
-const NO_VALUE = Buffer.alloc(0)
 /** The prefixes of the keys in `LoadedStore.lastKeys`. */
 const [ROW, TOMBSTONE] = ['r', 't']
 
@@ -38,17 +39,10 @@ export function needsLastKeys({ flow }: Definition, table: Node, position: Posit
 }
 
 /** Describes a store that has the time of each key's last row, and of its last tombstone. */
-export function lastKeysSourceOf({ name, changelog, rewrite }: StoreSource): StoreSource {
-  return {
-    name: `${name}+last`,
-    changelog,
-    isRebuilt: true,
-    async rewrite(given) {
-      const record = rewrite ? await rewrite(given) : given
-      const prefix = record.value === null ? TOMBSTONE : ROW
-      return { ...record, key: record.key && bytesOf(prefix + textOf(record.key)), value: NO_VALUE }
-    },
-  }
+export function lastKeysSourceOf(table: StoreSource): StoreSource {
+  return keysSourceOf(table, 'last', ({ key, value }) => {
+    return key && bytesOf((value === null ? TOMBSTONE : ROW) + textOf(key))
+  })
 }
 
 export class FirstBacklog {

@@ -168,10 +168,6 @@ export class Input implements TopicPartition {
     return this.#queue.readTo
   }
 
-  set readTo(offset: number) {
-    this.#queue.readTo = offset
-  }
-
   /** Whether to fetch more. Records that others wait for are fetched beyond the given size. */
   hasRoom(maxBytes: number): boolean {
     if (this.#queue.sizeBytes < maxBytes || this.isUndecided) return true
@@ -345,7 +341,7 @@ export class Input implements TopicPartition {
     const sentMs = this.#deps.wallClock.at(sentAtMs)
     this.fetches.onFetched(offset, endOffset, highWatermark, sentMs)
     this.gap?.onFetched(endOffset)
-    this.readTo = Math.max(this.readTo, offset)
+    this.#queue.readTo = Math.max(this.readTo, offset)
     this.#placeReports()
   }
 

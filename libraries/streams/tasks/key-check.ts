@@ -33,45 +33,21 @@ const PASSED_TURNOVER = 16
 const SECOND_ORDER = 'lists its JSON properties in another order than other keys'
 
 /** Returns the checks of those input topics of a sub-topology whose keys reach state. */
-export function keyChecksOf(part: Part, deps: Omit<KeyCheckDeps, 'orders' | 'use'>) {
-  const orders = new Map<number, number>()
+export function keyChecksOf(part: Part, topics: TopicFacts): KeyCheck[] {
+  const shared = { part, topics, orders: new Map<number, number>() }
   const sources = Map.groupBy(statefulSourcesOf(part), ({ source }) => source!.topic.name)
-  return Array.from(sources.values(), (nodes) => {
-    const own = nodes.map(({ source }) => source!.partitioner).find(Boolean)
-    return new KeyCheck(nodes, own ?? declaredIn(part), {
-      ...deps,
-      orders,
-      use: useOf(part, nodes),
-    })
-  })
-}
-
-/** Returns the advice for a source whose topic has a key in the wrong partition. */
-export function remedyOf(part: Part, source: Node): string {
-  return remedyFor(source, useOf(part, [source]), false)
-}
-
-function useOf(part: Part, sources: readonly Node[]): TopicUse {
-  const meeting = meetingRepartitioned(part)
-  const inputs = new Set(part.nodes.flatMap((one) => one.inputs.map(({ node }) => node)))
-  return {
-    meetsRepartitioned: sources.some((node) => meeting.has(node)),
-    isOnlyLookedUp: !sources.some((node) => inputs.has(node)),
-  }
-}
-
-/** How the program uses a topic, which decides what can repair its keys. */
-interface TopicUse {
-  readonly meetsRepartitioned: boolean
-  readonly isOnlyLookedUp: boolean
+  return Array.from(sources.values(), (nodes) => new KeyCheck(nodes, shared))
 }
 
 interface KeyCheckDeps {
-  readonly use: TopicUse
-  readonly facts: TopicFacts
+  readonly part: Part
+  readonly topics: TopicFacts
   /** The first order of each set of properties in the sub-topology. See `PropertyOrder`. */
   readonly orders: Map<number, number>
 }
+
+const meetsRepartitioned = (part: Part, sources: readonly Node[]): boolean =>
+  !meetingRepartitioned(part).isDisjointFrom(new Set(sources))
 
 export class KeyCheck {
   readonly topic: string
@@ -79,16 +55,19 @@ export class KeyCheck {
   notes: KeyNotes | undefined
   readonly #nodes: readonly Node[]
   readonly #declared: Source['partitioner']
+  readonly #meetsRepartitioned: boolean
   readonly #deps: KeyCheckDeps
   /** The shape of the last key that had the first order of its properties. */
   #shape = ''
   /** The partitions of structured keys that have passed, because encoding them again is slow. */
   #passed = { keys: new Map<string, number>(), hitCount: 0, offeredBytes: 0, partitionCount: 0 }
 
-  constructor(nodes: readonly Node[], declared: Source['partitioner'], deps: KeyCheckDeps) {
+  constructor(nodes: readonly Node[], deps: KeyCheckDeps) {
     this.topic = nodes[0]!.source!.topic.name
     this.#nodes = nodes
-    this.#declared = declared
+    const own = nodes.map(({ source }) => source!.partitioner).find(Boolean)
+    this.#declared = own ?? declaredIn(deps.part)
+    this.#meetsRepartitioned = meetsRepartitioned(deps.part, nodes)
     this.#deps = deps
   }
 
@@ -98,11 +77,11 @@ export class KeyCheck {
    */
   learn({ declared, orders = [], misplacedBy }: KeyNotes): void {
     if (declared !== this.#declared) return
-    const partitioner = this.#deps.facts.partitionerOf(this.topic)
+    const partitioner = this.#deps.topics.partitionerOf(this.topic)
     let fault = misplacedBy === partitioner ? wrongPartition(partitioner) : undefined
     for (const order of orders) if (!this.#addOrder(order)) fault ??= SECOND_ORDER
     if (fault === undefined || declared !== undefined) return
-    const text = `an earlier key of ${this.topic} ${fault}. ${this.#remedyFor(fault)}`
+    const text = `an earlier key of ${this.topic} ${fault}. ${remedyOf(this.#deps.part, this.#nodes, fault)}`
     throw conflict(text)
   }
 
@@ -119,7 +98,7 @@ export class KeyCheck {
       // A record enters once for each of its readers, and again after it has waited for a row.
       if (offset !== checkedOffset) {
         if (checkedCount++ < CODEC_RECORDS) {
-          const isSplit = this.#deps.facts.partitionCount(topic) > 1
+          const isSplit = this.#deps.topics.partitionCount(topic) > 1
           if (isSplit) checkWindows(input)
           if (isSplit || plan.nodes[0]!.source!.handler) checkCodecs(input, source.topic.key)
         }
@@ -128,13 +107,17 @@ export class KeyCheck {
       }
       if (fault === undefined) return
       const isDeclared = (this.#declared ?? 'any') !== 'any'
-      throw new MisplacedKey(`its key ${fault}`, this.#remedyFor(fault), isDeclared)
+      throw new MisplacedKey(
+        `its key ${fault}`,
+        remedyOf(this.#deps.part, this.#nodes, fault),
+        isDeclared,
+      )
     }
   }
 
   #cachedFaultOf(input: Input, source: Source): string | undefined {
     if (isExact(source.topic.key!)) return this.#faultOf(input, source)
-    const partitionCount = this.#deps.facts.partitionCount(this.topic)
+    const partitionCount = this.#deps.topics.partitionCount(this.topic)
     const isOld = this.#passed.offeredBytes > PASSED_BYTES_MAX * PASSED_TURNOVER
     if (isOld || partitionCount !== this.#passed.partitionCount) {
       this.#passed = { keys: new Map(), hitCount: 0, offeredBytes: 0, partitionCount }
@@ -167,11 +150,11 @@ export class KeyCheck {
     }
     const isAny = this.#declared === 'any'
     // Repartitioned records look for a key only in the partition to which it hashes.
-    if (isAny && !this.#deps.use.meetsRepartitioned) return undefined
+    if (isAny && !this.#meetsRepartitioned) return undefined
     if (bytes !== undefined) {
-      const { facts } = this.#deps
-      const partitioner = facts.partitionerOf(this.topic)
-      const count = facts.partitionCount(this.topic)
+      const { topics } = this.#deps
+      const partitioner = topics.partitionerOf(this.topic)
+      const count = topics.partitionCount(this.topic)
       // Mutation test: streams-ignore-misplaced
       if (count > 1 && partitionBy(partitioner, bytes, count) !== input.partition) {
         return wrongPartition(partitioner)
@@ -197,10 +180,6 @@ export class KeyCheck {
     }
     return isFirst
   }
-
-  #remedyFor(fault: string): string {
-    return remedyFor(this.#nodes[0]!, this.#deps.use, fault === SECOND_ORDER)
-  }
 }
 
 export function wrongPartition(partitioner: PartitionerName): string {
@@ -208,7 +187,8 @@ export function wrongPartition(partitioner: PartitionerName): string {
 }
 
 /** The first remedy is right for every cause. The others are offered only where they can be. */
-function remedyFor({ source, store }: Node, use: TopicUse, isSecondOrder: boolean): string {
+export function remedyOf(part: Part, sources: readonly Node[], fault: string): string {
+  const [{ source, store }, isSecondOrder] = [sources[0]!, fault === SECOND_ORDER]
   const { topic, isOwn, handler } = source!
   if (isOwn) return 'List the properties in one order in keyBy or groupBy, under a new name'
   const variable = topic.name.replace(/\W/g, '_')
@@ -222,7 +202,8 @@ function remedyFor({ source, store }: Node, use: TopicUse, isSecondOrder: boolea
   if (handler !== undefined) any = `t.each('${handler}', ${variable}, { partitioner: 'any' }, ...)`
   else if (store !== undefined) {
     any = `t.table('${store.name}', ${variable}, { partitioner: 'any' })`
-    repair = use.isOnlyLookedUp
+    const inputs = part.nodes.flatMap((one) => one.inputs)
+    repair = inputs.every(({ node }) => !sources.includes(node))
       ? `Use t.table('${store.name}-all', ${variable}, { global: true }), or a repartitioned copy`
       : 'Read a repartitioned copy, and rename the table and the operators after it. To fill a ' +
         'compacted topic with the copy, run a second application that declares both topics with ' +
@@ -232,7 +213,7 @@ function remedyFor({ source, store }: Node, use: TopicUse, isSecondOrder: boolea
   const remedy =
     `${repair}. If the producers write the same bytes as the key codec, it is enough to declare ` +
     "their partitioner ('java', 'librdkafka' or 'kafkajs-legacy')"
-  if (use.meetsRepartitioned) return remedy
+  if (meetsRepartitioned(part, sources)) return remedy
   return `${remedy}. If they put all records that must meet in one partition, declare that: ${any}`
 }
 

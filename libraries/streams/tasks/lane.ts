@@ -31,8 +31,6 @@ import type { Waiting } from './pending-stores.ts'
 
 /** The task that does the work. */
 export interface Worker {
-  /** The clock does not advance past this time. */
-  readonly untilMs: ProgressMs
   /** Whether more calls may start. */
   hasRoom(): boolean
   /** Whether a record with this place may start before the running calls have ended. */
@@ -45,8 +43,14 @@ export interface Worker {
   run(moment: Moment | undefined, work: () => void): void
   /** Called when an operator's time has advanced. */
   onTime(): void
+}
+
+export interface LaneDeps {
+  readonly wallClock: WallClock
+  /** The clock does not advance past this time. */
+  readonly untilMs: () => ProgressMs
   /** Called when work waits for other tasks to report on the input that existed at a time. */
-  onWanted(seenMs: WallMs): void
+  readonly onWanted: (seenMs: WallMs) => void
 }
 
 /** Keeps later stages from passing the stamp of a call until it is released. */
@@ -102,19 +106,19 @@ export class Lane {
   readonly #stages = [new Stage()]
   readonly #before: Lane | undefined
   readonly #worker: Worker
-  readonly #wallClock: WallClock
+  readonly #deps: LaneDeps
   /** The inputs of this lane and of earlier ones that time has to wait for. */
   readonly #timed: readonly Input[]
   readonly #progress = new LaneProgress()
   /** The last horizon before which nothing is due, if no record can make anything due before it. */
   #settledAt: Stamp | undefined
-  readonly #nowMs = () => this.#wallClock.nowMs()
+  readonly #nowMs = () => this.#deps.wallClock.nowMs()
 
-  constructor(inputs: readonly Input[], before: Lane | undefined, worker: Worker, wall: WallClock) {
+  constructor(inputs: readonly Input[], before: Lane | undefined, worker: Worker, deps: LaneDeps) {
     this.inputs = inputs
     this.#before = before
     this.#worker = worker
-    this.#wallClock = wall
+    this.#deps = deps
     const earlierInputs = before === undefined ? [] : before.#timed
     this.#timed = [...earlierInputs, ...inputs.filter(({ plan }) => plan.isTimed)]
   }
@@ -164,7 +168,7 @@ export class Lane {
     const input = 'shift' in source ? source : undefined
     if (input?.plan.isReadAhead === true) return this.#worker.process(input)
     const moment = source.moment!
-    if (moment.ms > this.#worker.untilMs && input?.isOwn === false) return false
+    if (moment.ms > this.#deps.untilMs() && input?.isOwn === false) return false
     if ('deliver' in source && source.isEarly(moment) && !this.inputs.some(hasRecord)) return false
     if (!this.#worker.mayStart(moment.ms)) return false
     if (this.#settledAt === undefined) {
@@ -226,14 +230,14 @@ export class Lane {
     }
     // Mutation test: streams-skip-merge
     if (isReady) return next
-    this.#worker.onWanted(seenMs)
+    this.#deps.onWanted(seenMs)
     return undefined
   }
 
   #blocked(): undefined {
     for (const { buffer } of this.inputs) {
       const { seenMs } = (buffer?.held ?? END) as Partial<Moment>
-      if (seenMs !== undefined) this.#worker.onWanted(seenMs)
+      if (seenMs !== undefined) this.#deps.onWanted(seenMs)
     }
     return undefined
   }
@@ -263,14 +267,14 @@ export class Lane {
 
   /** Moves the horizon to the time of the inputs, but not past a record that is still to come. */
   #advance(next: Moment | undefined): void {
-    let timeMs = this.#worker.untilMs
+    let timeMs = this.#deps.untilMs()
     for (const input of this.#timed) timeMs = Math.min(timeMs, input.timeMs)
     if (this.#progress.covers(timeMs)) return
     const seenMs = next?.seenMs ?? this.#progress.aimAt(timeMs, this.#nowMs)
     const wanted = { ms: timeMs, tie: AFTER_PHASES }
     const limit = next ?? this.#incoming(seenMs)
     this.#progress.advance(earlier(wanted, limit), seenMs)
-    if (next === undefined && isBefore(limit, wanted)) this.#worker.onWanted(seenMs)
+    if (next === undefined && isBefore(limit, wanted)) this.#deps.onWanted(seenMs)
   }
 
   /**
@@ -344,7 +348,7 @@ export class Lane {
 
   /** The latest `seenMs` for which `bound` has its highest value. */
   get asOfMs(): WallMs {
-    let asOfMs = this.#before?.asOfMs ?? this.#wallClock.nowMs()
+    let asOfMs = this.#before?.asOfMs ?? this.#deps.wallClock.nowMs()
     for (const input of this.inputs) asOfMs = Math.min(asOfMs, input.asOfMs)
     return asOfMs
   }

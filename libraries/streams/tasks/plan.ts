@@ -97,7 +97,6 @@ export interface Plan {
   /** The topics of other programs whose time the part's quiet partitions follow. */
   readonly peers: readonly string[]
   readonly stageOf: (node: Node) => Stage
-  readonly timeOf: (node: Node) => TimeMapping
   /** The dead-letter topic of each node, which is inherited from upstream. */
   readonly deadLetters: ReadonlyMap<Node, string | undefined>
   readonly hasCalls: boolean
@@ -142,7 +141,6 @@ export function plansOf(flow: Dataflow): Plan[] {
       clocks: clocks.filter(({ node }) => flow.partOf(node) === part),
       peers: peers.get(part)!,
       stageOf,
-      timeOf,
       deadLetters,
       hasCalls,
       mustDrain: hasCalls && (needsOrder || (part.stores.length > 0 && !isOnlyHandlers)),

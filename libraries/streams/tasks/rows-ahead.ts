@@ -7,16 +7,16 @@ import type { ConsumedRecord } from '../../client/fetched-batches.ts'
 import { ownKeyOf } from '../../client/topics/own-key.ts'
 import { originOf } from '../graph/dataflow.ts'
 import type { Node, Source } from '../graph/graph.ts'
+import { decodedPart } from '../record-error.ts'
 import { keyTextOf } from '../stores/store-cache.ts'
 import type { EventMs } from '../time/stamp.ts'
-import { decodedPart } from '../record-error.ts'
 import { QUEUED_BYTES_MAX, type RecordQueue } from './record-queue.ts'
 
 /** Returns the row that `table` gets from a value of its topic, through any `filter` and `map`. */
-export function rowIn(table: Node, key: unknown, valueOf: () => unknown): unknown {
+export function rowIn(table: Node, key: unknown, read: () => unknown): unknown {
   const { derive, inputs } = table
   try {
-    const value = derive ? derive(rowIn(inputs[0]!.node, key, valueOf), key) : valueOf()
+    const value = derive ? derive(rowIn(inputs[0]!.node, key, read), key) : read()
     return value ?? undefined
   } catch {
     // The row fails in its own turn, and the record that looks for it is not at fault.

@@ -22,7 +22,6 @@ import {
   failedResult,
   logDeadLetter,
   MisplacedKey,
-  RecordError,
   TooLarge,
   UnreadableState,
   withAdvice,
@@ -239,14 +238,14 @@ export class Steps {
     if (cause instanceof UserError && node.calls === undefined) {
       return new UserError(`${app}: ${cause.message}`, 1, { code: cause.code, cause })
     }
-    const error = new RecordError(failed, attempts, cause)
+    const failure = { ...failed, attempts, cause }
     // An inferred partitioner may be the wrong one, which is no fault of the record.
     const isInferred = cause instanceof MisplacedKey && !cause.isDeclared
     const topic = isInferred ? undefined : this.#deadLetterOf(node)
     if (topic === undefined) {
-      return withAdvice(error, failed.position?.topic ?? this.#owner.inputs[0]!.topic)
+      return withAdvice(failure, failed.position?.topic ?? this.#owner.inputs[0]!.topic)
     }
-    logDeadLetter(log, topic, error)
+    logDeadLetter(log, topic, failure)
     onDrop(node, 'skipped')
     const { record } = failed
     const about = { group: app, deliveryCount: attempts, thrown: cause }

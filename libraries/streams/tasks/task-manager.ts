@@ -141,7 +141,7 @@ export class Tasks {
       committed: (one) => this.committed(one),
     })
     this.globals = new GlobalTables(app.globals, this.queries, this.drops, this.waiter)
-    const checks = app.parts.flatMap((part) => keyChecksOf(part, { facts: topics }))
+    const checks = app.parts.flatMap((part) => keyChecksOf(part, topics))
     this.keyChecks = new Map(checks.map((check) => [check.topic, check]))
     this.#taskDeps = {
       ...deps,

@@ -1,21 +1,19 @@
 /** Opens the operators of a task, and connects them within and across its stages. */
-import type { Clock } from '../../../base/clock.ts'
+
 import type { ProducerRecord } from '../../client/producer-record.ts'
 import { ROW_CHANGES, type RowChange } from '../flow/tables/table.ts'
 import { eagerPortOf, joined } from '../flow/updates.ts'
 import type { Forward, Keeper, LoadedStore, Node, TaskContext } from '../graph/graph.ts'
 import { partitionBy } from '../graph/partitioners.ts'
 import { historiesOf, isUnordered, pendingFor } from '../graph/stages.ts'
-import type { TopicFacts } from '../graph/topics.ts'
 import type { CommittedStore } from '../state/committed-store.ts'
 import { MemoryStore } from '../state/memory-store.ts'
 import { SortedKeys } from '../state/sorted-keys.ts'
 import { type Entry, entryCodec } from '../stores/pending.ts'
 import type { Store } from '../stores/store.ts'
 import { isAheadOfClock } from '../time/partition-clock.ts'
-import { END, earlier, Moment, type ProgressMs, type WallMs } from '../time/stamp.ts'
+import { END, earlier, Moment, type ProgressMs } from '../time/stamp.ts'
 import { withLoopStamp, withStamp } from '../time/stamp-headers.ts'
-import type { WallClock } from '../time/wall-clock.ts'
 import { OperatorClock } from './clock.ts'
 import { FirstBacklog } from './first-backlog.ts'
 import type { Input } from './input.ts'
@@ -24,19 +22,15 @@ import { finderOf } from './lookups.ts'
 import { History, Waiting } from './pending-stores.ts'
 import type { Plan } from './plan.ts'
 import { irrevocable, type Steps } from './steps.ts'
+import type { TimeDeps } from './task-time.ts'
 import { unorderedError } from './unordered.ts'
 
-export interface OperatorsDeps {
+export interface OperatorsDeps extends TimeDeps {
   readonly app: string
-  readonly clock: Clock
-  readonly wallClock: WallClock
   readonly isEager: boolean
   /** False in the test driver, where a miss does not wait for the clock to advance. */
   readonly looksAhead?: boolean
-  readonly topics: TopicFacts
   readonly global: (store: Store) => CommittedStore
-  /** Called when other tasks should report on the input that existed at a time. */
-  readonly onWanted: (seenMs: WallMs) => void
 }
 
 /** The task in which the operators run. */
@@ -234,7 +228,6 @@ export class Operators {
   #contextOf(node: Node, clock: OperatorClock | undefined): TaskContext {
     const { steps, plan, partition, loaded } = this.#host
     const { flow } = plan
-    const { isEager, global } = this.#deps
     const written = flow.writtenBy(node)
     const isOrdered =
       written.length > 0 || flow.takers(node).some((one) => flow.needsOrder(one.node))
@@ -244,7 +237,7 @@ export class Operators {
     return {
       partition,
       undo: steps.undo,
-      isEager,
+      isEager: this.#deps.isEager,
       calls: steps.callsOf(node, isOrdered ? this.#stageOf(node) : undefined, clock),
       // A record without a stamp may have been written before the results that are due by its time.
       eventMs: () => (steps.moment.tie === '' ? -1 : clock!.eventMsAt(steps.moment)),
@@ -269,8 +262,7 @@ export class Operators {
         return written.includes(topic) ? this.#stamped(node, topic, record, moment) : record
       },
       load: (store) => loaded.get(store.name)!,
-      global,
-      keep: (owner, keeper) => this.keepers.set(owner, keeper),
+      keep: (keeper, owner = node) => this.keepers.set(owner, keeper),
       rowOf: this.#rowOf,
       beforeChange:
         history &&
@@ -286,7 +278,7 @@ export class Operators {
             this.#changeMs = history.add(stamp, seenMs, key, row)
           }
         }),
-      drop: (owner, reason) => steps.drop(owner, reason),
+      drop: (reason) => steps.drop(node, reason),
       finder: (waitMs) => finderOf({ ...this.#deps, ...this.#host, ...rows }, node, waitMs),
       ifFailed: (...recoveries) => steps.ifFailed(recoveries),
     }

@@ -12,20 +12,17 @@ import {
 } from '../time/reports.ts'
 import { isBefore, type WallMs } from '../time/stamp.ts'
 import type { Listener } from '../time/upstream.ts'
-import type { WallClock } from '../time/wall-clock.ts'
 import type { Input } from './input.ts'
-import { Lane, type Worker } from './lane.ts'
+import { Lane, type LaneDeps, type Worker } from './lane.ts'
 import { type Plan, writerName, writerNamesOf } from './plan.ts'
 
-export interface TimeDeps {
+export interface TimeDeps extends LaneDeps {
   readonly clock: Clock
-  readonly wallClock: WallClock
   readonly topics: TopicFacts
   /** Returns the highest time that any partition of a topic is known to have reached. */
   readonly highestOf: (topic: string) => Highest
   /** Returns the latest time as of which some task waits for reports. */
   readonly wantedMs: () => WallMs
-  readonly onWanted: (seenMs: WallMs) => void
 }
 
 export interface TopicReport {
@@ -52,7 +49,7 @@ export class TaskTime implements Listener {
     let before: Lane | undefined
     for (const number of [...numbers].sort((a, b) => a - b)) {
       const own = inputs.filter((input) => input.plan.lane === number)
-      before = new Lane(own, before, worker, deps.wallClock)
+      before = new Lane(own, before, worker, deps)
       this.lanes.set(number, before)
     }
     this.#order = [...this.lanes.values()].reverse()
@@ -120,7 +117,7 @@ export class TaskTime implements Listener {
    * topic has readers that know nothing of reports, so its reports are committed with the offsets.
    */
   takeReports(): { readonly reports: readonly TopicReport[]; readonly notes: Notes } {
-    const { flow, part, stageOf, timeOf } = this.#plan
+    const { flow, part, stageOf } = this.#plan
     if (this.#reported.size === 0) return { reports: [], notes: {} }
     // Tasks that feed each other would otherwise answer each other's reports forever.
     const { hasNews } = this
@@ -132,11 +129,10 @@ export class TaskTime implements Listener {
       for (const topic of flow.writtenBy(node)) {
         const progress = this.#reported.get(this.lanes.get(lane)!)!
         if (node.sink?.isOwn !== true) {
-          noted.set(String(lane), { ...progress, writer: String(lane), eventMs: -1 })
+          noted.set(String(lane), { ...progress, writer: String(lane) })
         } else if (hasNews) {
           const writer = writerName(flow, topic, node, this.#inputs[0]!.partition)
-          const eventMs = timeOf(node)(progress.timeMs)
-          reports.push({ topic, report: { ...progress, writer, eventMs } })
+          reports.push({ topic, report: { ...progress, writer } })
         }
       }
     }

@@ -23,7 +23,7 @@ import { notReadyIn } from '../stores/schema-codecs.ts'
 import type { Store } from '../stores/store.ts'
 import { type Change, decoded, keyTextOf } from '../stores/store-cache.ts'
 import { formHeaders } from '../stores/store-form.ts'
-import { Moment, type ProgressMs, type WallMs } from '../time/stamp.ts'
+import { Moment, type ProgressMs } from '../time/stamp.ts'
 import type { Input } from './input.ts'
 import type { KeyCheck } from './key-check.ts'
 import type { Worker } from './lane.ts'
@@ -32,7 +32,7 @@ import type { Plan } from './plan.ts'
 import { NO_HEADERS } from './results.ts'
 import { Steps, type StepsDeps, type StepsOwner } from './steps.ts'
 import { Operators, type OperatorsDeps } from './task-operators.ts'
-import { TaskTime, type TimeDeps, type TopicReport } from './task-time.ts'
+import { TaskTime, type TopicReport } from './task-time.ts'
 
 /** The span of event time that the running calls of a task with timers can cover. */
 const CALLS_SPAN_MS = 3_600_000
@@ -41,13 +41,12 @@ const UNFINISHED_BYTES_MAX = 4 * 1024 * 1024
 /** Stores estimate their changes from samples, so the size of the input is a lower bound. */
 const STATE_BYTES_PER_INPUT_BYTE = 0.25
 
-export interface TaskDeps extends StepsDeps, TimeDeps, OperatorsDeps {
+export interface TaskDeps extends StepsDeps, OperatorsDeps {
   readonly activity: Activity
   readonly keyChecks: ReadonlyMap<string, KeyCheck>
   /** Whether the process has had records recently, so that more watermarks are likely to follow. */
   readonly isBusy: () => boolean
   readonly mayCommitInPart?: boolean
-  readonly untilMs: () => ProgressMs
   /** Called when asynchronous work has finished. */
   readonly onProgress: (task: Task) => void
   readonly onFailure: (error: Error) => void
@@ -194,10 +193,6 @@ export class Task implements StepsOwner, Worker {
     this.#hasTimePassed = true
   }
 
-  onWanted(seenMs: WallMs): void {
-    this.#deps.onWanted(seenMs)
-  }
-
   stop(error: Error, isConsistent: boolean): void {
     if (this.state === 'broken') return
     const notReady = notReadyIn(error)
@@ -260,10 +255,6 @@ export class Task implements StepsOwner, Worker {
     }
     rows.length = 0
     for (const { note } of takers) this.#steps.results.released.push(note)
-  }
-
-  get untilMs(): ProgressMs {
-    return this.#deps.untilMs()
   }
 
   hasRoom(): boolean {

@@ -22,8 +22,6 @@ export interface Progress {
 export interface Report extends Progress {
   /** The number of the operator among the topic's writers, and the partition of its task. */
   readonly writer: string
-  /** The lowest timestamp that the records still to come can have, unless they are late. */
-  readonly eventMs: EventMs
 }
 
 export interface Reports {
@@ -35,7 +33,7 @@ export interface Reports {
   readonly tasks: readonly Report[]
 }
 
-/** Ties are in Base64, and null is `END`. */
+/** Ties are in Base64, and null is `END`. Only `wholeReport` reads `eventMs` and `isCaughtUp`. */
 type Encoded = readonly [
   writer: string,
   eventMs: EventMs,
@@ -49,10 +47,10 @@ type Encoded = readonly [
 ]
 
 export function encodeReports({ atMs, wantedMs, tasks }: Reports): string {
-  const encoded = tasks.map(({ writer, eventMs, quietMs, done, timeMs, asOfMs, next }): Encoded => {
+  const encoded = tasks.map(({ writer, quietMs, done, timeMs, asOfMs, next }): Encoded => {
     const isEnd = next.ms === END.ms
     const bound = isEnd ? null : ([next.ms, btoa(next.tie)] as const)
-    return [writer, eventMs, quietMs ?? null, done.ms, isEnd, timeMs, btoa(done.tie), asOfMs, bound]
+    return [writer, -1, quietMs ?? null, done.ms, isEnd, timeMs, btoa(done.tie), asOfMs, bound]
   })
   return JSON.stringify({ atMs, wantedMs, tasks: encoded })
 }
@@ -62,10 +60,9 @@ export function decodeReports(text: string): Reports {
   const { atMs, wantedMs = -1 } = found
   const tasks = found.tasks.map((fields): Report => {
     const whole = wholeReport(fields, atMs) as Encoded
-    const [writer, eventMs, quietMs, doneMs, , timeMs, tie, asOfMs, next] = whole
+    const [writer, , quietMs, doneMs, , timeMs, tie, asOfMs, next] = whole
     return {
       writer,
-      eventMs,
       timeMs,
       quietMs: quietMs ?? undefined,
       done: { ms: doneMs, tie: atob(tie) },

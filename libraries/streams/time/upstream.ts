@@ -86,7 +86,8 @@ export class Upstream {
   /** Adds the tasks that write to the partition. Reports of any other task are ignored. */
   expect(names: readonly string[], listener: Listener): void {
     this.#listener = listener
-    for (const name of names) if (!this.#writers.has(name)) this.#add(name)
+    const added = () => ({ feed: new Feed(this.timeMs), done: START, next: START, asOfMs: -1 })
+    for (const name of names) this.#writers.getOrInsertComputed(name, added)
     this.#update()
   }
 
@@ -117,10 +118,6 @@ export class Upstream {
       bound = earlier(bound, asOfMs >= seenMs ? next : done)
     }
     return bound
-  }
-
-  #add(name: string): void {
-    this.#writers.set(name, { feed: new Feed(this.timeMs), done: START, next: START, asOfMs: -1 })
   }
 
   #update(): void {

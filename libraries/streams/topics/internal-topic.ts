@@ -15,7 +15,7 @@ import {
 } from '../../client/admin/setup.ts'
 import { conflict } from '../../client/admin/stream-apps.ts'
 import { readMeaning } from '../../client/admin/topic-setting.ts'
-import type { Cluster } from '../../client/cluster.ts'
+import type { Cluster, TopicOptions } from '../../client/cluster.ts'
 import { hasCode } from '../../client/errors.ts'
 import type { OwnTopic } from '../graph/topics.ts'
 
@@ -32,19 +32,31 @@ const PREFERRED: Configs = {
   'delete.retention.ms': '86400000',
 }
 
+/** Describes a topic in which an application keeps notes about itself. */
+export function notesTopic(name: string): OwnTopic {
+  return { name, partitions: 1, configs: { 'cleanup.policy': 'compact' } }
+}
+
 /**
  * Creates the topic if it does not exist, and otherwise checks its settings. An existing topic
  * needs no Create ACL. A new one also gets the `optional` settings, if the broker accepts them.
- * Throws UserError, KafkaError or ClientError.
+ * Returns the partition count. Throws UserError, KafkaError or ClientError.
  */
 export async function prepareInternalTopic(
   cluster: Cluster,
   { name, partitions, configs: own }: OwnTopic,
   optional?: Configs,
-): Promise<void> {
+): Promise<number> {
   const configs = { ...REQUIRED, ...own }
-  if (await create(cluster, name, partitions, configs, optional)) return
-  await correct(cluster, name, configs)
+  const isNew = await create(cluster, name, partitions, configs, optional)
+  if (!isNew) await correct(cluster, name, configs)
+  return partitionsOfMade(cluster, name)
+}
+
+/** Returns a new topic's partition count, once the broker has learned of the topic. */
+export async function partitionsOfMade(cluster: Cluster, name: string, options?: TopicOptions) {
+  const topic = await patient(remoteRequests(cluster)).retried(() => cluster.refresh(name, options))
+  return topic.partitions.length
 }
 
 async function create(

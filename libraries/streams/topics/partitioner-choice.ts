@@ -152,7 +152,7 @@ export class PartitionerChoice {
   #reasonOf(node: Node, candidates: readonly PartitionerName[]): Reason {
     if (node.source !== undefined) {
       const fault = `a key of ${node.source.topic.name} ${wrongPartition(candidates[0]!)}`
-      return { text: `${fault}. ${remedyOf(this.#part, node)}` }
+      return { text: `${fault}. ${remedyOf(this.#part, [node], fault)}` }
     }
     const inputs = this.#topics.map(({ name }) => name).join(' and ')
     const placed =
@@ -185,7 +185,9 @@ export class PartitionerChoice {
   }
 
   #noted(topics = topicsOf(this.#part)): PartitionerName[] {
-    return topics.flatMap((one) => (this.#deps.notes.noteOf(this.#keyOf(one)) as PartitionerName) ?? [])
+    return topics.flatMap(
+      (one) => (this.#deps.notes.noteOf(this.#keyOf(one)) as PartitionerName) ?? [],
+    )
   }
 
   get #count(): number {

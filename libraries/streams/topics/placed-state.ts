@@ -7,10 +7,10 @@
  * includes the unread rows of a table, whose lookups another process would miss and commit.
  */
 
-import { topicExists } from '../../client/admin/setup.ts'
 import { bytesOf } from '../../../base/byte-text.ts'
 import { lookUpRanges } from '../../client/admin/offset-lookup.ts'
 import { remoteRequests } from '../../client/admin/requests.ts'
+import { topicExists } from '../../client/admin/setup.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import type { PartitionerName } from '../../client/partitioner.ts'
 import { recordsOfBlock } from '../flow/joins/join-blocks.ts'
@@ -18,6 +18,7 @@ import { upstreamOf } from '../graph/dataflow.ts'
 import type { Definition } from '../graph/definition.ts'
 import type { Node, Part } from '../graph/graph.ts'
 import { declaredIn, meetingRepartitioned, partitionBy } from '../graph/partitioners.ts'
+import type { StoredTopology } from '../release/stored-topology.ts'
 import { openChangelog } from '../state/changelog.ts'
 import { CLOCK_KEY, PREFIX, UINT32_BYTES, uint32At } from '../state/layout.ts'
 import { querySourceOf, rewriterOf } from '../stores/foreign-records.ts'
@@ -29,17 +30,10 @@ export const PLACEMENT_NOTE = 'placement '
 /** The limit on the misplaced keys that a scan remembers, in case their tombstones follow. */
 const MISPLACED_KEYS_MAX = 100_000
 
-/** The facts that are stored beside an application's topology. */
-export interface StoredNotes {
-  noteOf(key: string): string | undefined
-  note(key: string, value: string): Promise<void>
-  refresh(): Promise<unknown>
-}
-
 export interface PlacementDeps {
   readonly cluster: Cluster
   readonly app: Definition
-  readonly notes: StoredNotes
+  readonly notes: Pick<StoredTopology, 'noteOf' | 'note' | 'refresh'>
   readonly waiter: SchemaWaiter
 }
 

@@ -3,18 +3,23 @@
 import { createDeadLetterTopic, topicExists } from '../../client/admin/setup.ts'
 import { CHECKPOINTS_SUFFIX } from '../../client/admin/stream-topics.ts'
 import { topicSetting } from '../../client/admin/topic-setting.ts'
-import type { Cluster, TopicOptions } from '../../client/cluster.ts'
+import type { Cluster } from '../../client/cluster.ts'
 import { stopFor } from '../doubts.ts'
 import { isUnknownTopic, missingTopic } from '../error-messages.ts'
 import { type Definition, hasState } from '../graph/definition.ts'
-import { internalTopicsOf, ownTopics, rowTopicsOf } from '../graph/topics.ts'
+import { internalTopicsOf, ownTopics, ROW_BYTES_MIN, rowTopicsOf } from '../graph/topics.ts'
 import type { Store } from '../stores/store.ts'
 import { deadlinesOf } from './erasure.ts'
-import { prepareInternalTopic } from './internal-topic.ts'
+import { notesTopic, partitionsOfMade, prepareInternalTopic } from './internal-topic.ts'
 import { mismatchedCounts } from './partition-counts.ts'
-import { rowBytesFor } from './topic-facts.ts'
 
 const MAX_BYTES = 'max.message.bytes'
+/** Allows for the keys and headers that the application adds to a record. */
+export const ADDED_BYTES = 64 * 1024
+
+/** The change of a row carries both its old and its new value. */
+export const rowBytesFor = (inputBytes: number): number =>
+  Math.min(Math.max(ROW_BYTES_MIN, 2 * inputBytes + ADDED_BYTES), 2 ** 31 - 1)
 
 /**
  * Every start reads the checkpoints. Compaction skips the segment that is being written, and keeps
@@ -22,12 +27,12 @@ const MAX_BYTES = 'max.message.bytes'
  */
 const KEPT_SHORT = { 'segment.bytes': String(4 * 1024 * 1024), 'delete.retention.ms': '3600000' }
 
-/** Checks and creates the application's topics. Throws UserError, KafkaError or ClientError. */
+/** Returns the partition counts of the topics. Throws UserError, KafkaError or ClientError. */
 export async function prepareTopics(
   cluster: Cluster,
   app: Definition,
   backupOf: (store: Store) => string | undefined = () => undefined,
-): Promise<void> {
+): Promise<Map<string, number>> {
   const counts = new Map<string, number>()
   for (const { changelog } of app.globals) await cluster.refresh(changelog)
   for (const { source, calls } of app.flow.nodes) {
@@ -48,18 +53,12 @@ export async function prepareTopics(
     const { name } = own
     const deadline = deadlines.get(name)
     const inherited = deadline && { [deadline.setting]: String(deadline.lagMs) }
-    await prepareInternalTopic(
-      cluster,
-      own,
-      rowTopics.includes(name) ? { ...size, ...inherited } : inherited,
-    )
-    await partitionsOfMade(cluster, name)
+    const optional = rowTopics.includes(name) ? { ...size, ...inherited } : inherited
+    counts.set(name, await prepareInternalTopic(cluster, own, optional))
   }
-  if (!hasState(app)) return
-  const name = app.name + CHECKPOINTS_SUFFIX
-  const own = { name, partitions: 1, configs: { 'cleanup.policy': 'compact' } }
-  await prepareInternalTopic(cluster, own, KEPT_SHORT)
-  await partitionsOfMade(cluster, name)
+  if (hasState(app))
+    await prepareInternalTopic(cluster, notesTopic(app.name + CHECKPOINTS_SUFFIX), KEPT_SHORT)
+  return counts
 }
 
 async function rowLimitOf(cluster: Cluster, inputs: readonly string[]) {
@@ -74,24 +73,5 @@ async function prepareDead(cluster: Cluster, dead: string, reader: string): Prom
   } catch (error) {
     if (!isUnknownTopic(error)) throw error
     throw missingTopic(dead, cluster, `the dead-letter topic of ${reader}`)
-  }
-}
-
-/**
- * Returns a new topic's partition count. Retries, because a busy broker may take several seconds to
- * learn of the topic.
- */
-export async function partitionsOfMade(
-  cluster: Cluster,
-  name: string,
-  options: TopicOptions = {},
-): Promise<number> {
-  const deadlineMs = cluster.clock.monotonicMs() + cluster.options.timeoutMs
-  for (;;) {
-    try {
-      return (await cluster.refresh(name, options)).partitions.length
-    } catch (error) {
-      if (!isUnknownTopic(error) || cluster.clock.monotonicMs() >= deadlineMs) throw error
-    }
   }
 }

@@ -6,28 +6,14 @@ import { durationMs } from '../../../client/options/duration.ts'
 import type { Codec } from '../../../client/topics/codec.ts'
 import { inheritDigits } from '../../../client/topics/decimals.ts'
 import type { Topic } from '../../../client/topics/topic.ts'
-import type { Node } from '../../graph/graph.ts'
 import { unrounded } from '../../migrations/rounded-values.ts'
 import type { Output } from '../../partition.ts'
-import type { Store } from '../../stores/store.ts'
 import { decoded } from '../../stores/store-cache.ts'
 import type { Moment } from '../../time/stamp.ts'
+import type { Keys } from './each.ts'
 import type { KeyTimer, SendOptions, State } from './each-types.ts'
 
 const SEND_OPTIONS: OptionNames<SendOptions> = { headers: true, timestampMs: true }
-
-/** What an attempt needs to know about its handler. */
-export interface Handler {
-  readonly name: string
-  readonly spec: { state: Store | undefined; timers: Node | undefined; hasStream: boolean }
-  /** See `LoadedStore.rounded`. */
-  readonly rounded: readonly number[] | undefined
-  stateOf(id: string): string | undefined
-  dueMsOf(id: string): number | undefined
-  checkState(id: string, value: Uint8Array): void
-  /** Returns a record as it will be written. Throws if it is too large. */
-  prepare(output: Output, cause: Moment): Output
-}
 
 export class Attempt {
   readonly outputs: Output[] = []
@@ -39,7 +25,7 @@ export class Attempt {
   change: Uint8Array | null | undefined
   /** The time to which the handler set the timer, or null if the timer is to be removed. */
   dueMs: number | null | undefined
-  readonly #handler: Handler
+  readonly #handler: Keys
   readonly #id: string
   /** Undefined when a timer is firing. */
   readonly headers: readonly RecordHeader[] | undefined
@@ -50,7 +36,7 @@ export class Attempt {
   #state: unknown
 
   constructor(
-    handler: Handler,
+    handler: Keys,
     id: string,
     timestampMs: number,
     headers: readonly RecordHeader[] | undefined,

@@ -1,12 +1,11 @@
 /** Runs the asynchronous calls of all tasks, with bounded concurrency, timeouts and retries. */
 import type { Clock, Timer } from '../../../../base/clock.ts'
 import { Pauses } from '../../../../base/pauses.ts'
-import type { RecordHeader } from '../../../../base/wire/batch/records.ts'
 import type { Activity } from '../../../client/keep-alive/activity.ts'
 import type { Log } from '../../../client/observe/log.ts'
 import { isObserved, isPromise, type Observer, observed } from '../../../client/observe/observed.ts'
 import { attemptDelayMs } from '../../../client/retry.ts'
-import type { CallPolicy, Job } from '../../graph/call.ts'
+import type { CallPolicy, Job, Ticket } from '../../graph/call.ts'
 import { Unreadable, UnreadableState } from '../../record-error.ts'
 import { notReadyIn } from '../../stores/schema-codecs.ts'
 import type { CallQueue } from './call-queue.ts'
@@ -35,18 +34,10 @@ export interface Owner {
   readonly queue: CallQueue | undefined
 }
 
-/** The record that caused a job. */
-export interface Origin {
-  readonly topic: string
-  readonly partition: number
-  readonly offset: number
-  readonly headers?: readonly RecordHeader[]
-}
-
 /** A call that has been running for a long time. */
 export interface SlowFunction {
   readonly name: string
-  readonly record: Origin
+  readonly record: Ticket
   readonly forMs: number
 }
 
@@ -54,7 +45,7 @@ interface Entry {
   readonly job: Job
   readonly policy: CallPolicy
   readonly owner: Owner
-  readonly origin: Origin
+  readonly origin: Ticket
   readonly serial: number
   isQueued: boolean
   /** The monotonic start time of the current attempt, or undefined between attempts. */
@@ -121,7 +112,7 @@ export class Calls {
     })
   }
 
-  add(job: Job, policy: CallPolicy, owner: Owner, origin: Origin): void {
+  add(job: Job, policy: CallPolicy, owner: Owner, origin: Ticket): void {
     const serial = this.#serial++
     const lane = job.lane === undefined ? `#${serial}` : `${owner.serial} ${job.lane}`
     const lanes = this.#lanes.get(policy)!

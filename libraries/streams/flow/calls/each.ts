@@ -21,7 +21,7 @@ import type { Change } from '../../stores/store-cache.ts'
 import { GAP_MS_MAX, isAheadOfClock } from '../../time/partition-clock.ts'
 import { isBefore, type Moment } from '../../time/stamp.ts'
 import { RESULTS_PER_STEP } from '../windows/window-clock.ts'
-import { Attempt, type Handler } from './attempt.ts'
+import { Attempt } from './attempt.ts'
 import { Checks } from './checks.ts'
 import { Context, ContextOfRecord } from './context.ts'
 import type { EachFunction, TimerContext } from './each-types.ts'
@@ -63,8 +63,9 @@ const LONG_GAP_MS = 30 * 86_400_000
 const GAP_REPEATS_MAX = 1_000_000
 
 /** The state and timers of one handler in one task. */
-class Keys implements Handler, Keeper {
+export class Keys implements Keeper {
   readonly name: string
+  /** See `LoadedStore.rounded`. */
   readonly rounded: readonly number[] | undefined
   readonly spec: EachSpec
   readonly isTimed: boolean
@@ -81,11 +82,11 @@ class Keys implements Handler, Keeper {
   readonly #spellings: Spellings | undefined
   timeMs = -1
 
-  constructor(node: Node, spec: EachSpec, task: TaskContext, forward: Forward | undefined) {
+  constructor(spec: EachSpec, task: TaskContext, forward: Forward | undefined) {
     this.#forward = forward
     const { state, timers } = spec
     this.name = spec.policy.name
-    this.isTimed = node.timing !== undefined
+    this.isTimed = (timers ?? spec.ttlMs) !== undefined
     this.spec = spec
     this.#task = task
     const store = state ?? timers?.store
@@ -93,8 +94,8 @@ class Keys implements Handler, Keeper {
     this.rounded = state && task.load(state).rounded
     this.#state = state && this.#open(state)
     this.#timers = timers && this.#open(timers.store!)
-    task.keep(node, this)
-    if (timers !== undefined) task.keep(timers, this.#timers!)
+    task.keep(this)
+    if (timers !== undefined) task.keep(this.#timers!, timers)
   }
 
   #open(store: Store): HandlerStore {
@@ -164,6 +165,7 @@ class Keys implements Handler, Keeper {
     this.#task.calls.checkSize({ topic: this.spec.state!.changelog, record })
   }
 
+  /** Returns a record as it will be written. Throws if it is too large. */
   prepare({ topic, record }: Output, cause: Moment): Output {
     const output = { topic, record: this.#task.stamped(topic, record, cause) }
     this.#task.calls.checkSize(output)
@@ -374,14 +376,9 @@ function decodedRecord({ record, topic, from }: Undecoded): { key: unknown; valu
   return { key, value: from === undefined ? value : { from, value } }
 }
 
-/** Creates the node that owns a handler's timers. The handler's own node operates it. */
-export function timersOf(store: Store): Node {
-  return { kind: 'timers', name: store.name, inputs: [], store, open: () => () => {} }
-}
-
 export function each(inputs: readonly Edge[], spec: EachSpec): Node {
   const { policy, state, timers, ttlMs } = spec
-  const node: Node = {
+  return {
     kind: 'each',
     name: policy.name,
     inputs,
@@ -392,11 +389,11 @@ export function each(inputs: readonly Edge[], spec: EachSpec): Node {
     ...(state !== undefined && { store: state }),
     ...(timers !== undefined && { reads: [timers] }),
     open(task, out): Forward {
-      const keys = new Keys(node, spec, task, out('results'))
+      const keys = new Keys(spec, task, out('results'))
       return (key, value, timestampMs) => {
         const record = spec.isUndecoded ? (value as Undecoded).record : undefined
         if ((record === undefined ? value : record.value) === null) {
-          return task.drop(node, 'null_value')
+          return task.drop('null_value')
         }
         const id = record ? keys.idOf(value as Undecoded) : spec.key && textOf(spec.key.encode(key))
         const timeMs = keys.isTimed ? Math.max(keys.timeMs, task.eventMs()) : -1
@@ -405,5 +402,4 @@ export function each(inputs: readonly Edge[], spec: EachSpec): Node {
       }
     },
   }
-  return node
 }

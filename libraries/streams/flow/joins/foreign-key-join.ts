@@ -14,7 +14,7 @@ import { indexPrefix } from '../../state/layout.ts'
 import { murmur3Text } from '../../stores/murmur3.ts'
 import type { Store } from '../../stores/store.ts'
 import { IndexedStore } from '../indexed-store.ts'
-import { type RowChange, Rows } from '../tables/table.ts'
+import { type RowChange, tableNode } from '../tables/table.ts'
 import { changesOf } from '../tables/table-groups.ts'
 import {
   type Response,
@@ -106,7 +106,7 @@ export function respond(
   store: Store,
   to: { readonly name: string; readonly value: Codec<Response> },
 ): Node {
-  const node: Node = {
+  return {
     kind: 'subscriptions',
     name: store.name,
     inputs: [subscriptions, changesOf(right)],
@@ -115,7 +115,7 @@ export function respond(
     sink: { topic: to.name, isOwn: true },
     open(task) {
       const stored = new Subscriptions(store, task.load(store), task.undo)
-      task.keep(node, stored)
+      task.keep(stored)
       const send = (one: Subscription, row: unknown, timestampMs: number) => {
         const value = to.value.encode({ hash: one.hash, value: row })
         task.send(to.name, {
@@ -140,28 +140,18 @@ export function respond(
       }
     },
   }
-  return node
 }
 
 /** Creates the node beside the left table that turns responses into the rows of the result. */
 export function resolve(spec: ForeignKeyJoin, responses: readonly Edge[], store: Store): Node {
   const { left, isLeft, join } = spec
-  const node: Node = {
-    kind: isLeft ? 'leftJoinBy' : 'joinBy',
-    name: store.name,
-    inputs: responses,
-    reads: [left],
-    store,
-    open(task, out) {
-      const rows = new Rows(task, node, out)
-      return (key, response, timestampMs) => {
-        const { hash, value: row } = response as Response
-        const value = task.rowOf(left, key).value
-        if (!isHashOf(hash, left, value)) return
-        const hasResult = value !== undefined && (row !== undefined || isLeft)
-        rows.setResult(key, hasResult ? join(value, row, key) : undefined, timestampMs)
-      }
-    },
-  }
-  return node
+  const kind = isLeft ? 'leftJoinBy' : 'joinBy'
+  const node = tableNode(kind, responses, store, (rows, task) => (key, response, timestampMs) => {
+    const { hash, value: row } = response as Response
+    const value = task.rowOf(left, key).value
+    if (!isHashOf(hash, left, value)) return
+    const hasResult = value !== undefined && (row !== undefined || isLeft)
+    rows.setResult(key, hasResult ? join(value, row, key) : undefined, timestampMs)
+  })
+  return { ...node, reads: [left] }
 }

@@ -2,15 +2,16 @@
 
 import { UserError } from '../../../../base/errors.ts'
 import { checkOptionNames } from '../../../../base/option-names.ts'
-import { type Codec, keyCodecOf } from '../../../client/topics/codec.ts'
+import { type Codec, keyCodecOf, storedJson } from '../../../client/topics/codec.ts'
 import { inheritDigits } from '../../../client/topics/decimals.ts'
-import type { Topic } from '../../../client/topics/topic.ts'
 import type { Edge, Node } from '../../graph/graph.ts'
 import { synchronous } from '../../record-error.ts'
 import type { Probe } from '../../stores/row-sample.ts'
 import type { Store } from '../../stores/store.ts'
 import type { Fold } from '../../stores/store-cache.ts'
-import { map, probeOf, textOfIdentity } from '../operators.ts'
+import { map, probeOf, source, textOfIdentity } from '../operators.ts'
+import { sourceOf } from '../source-options.ts'
+import type { Wiring } from '../stream.ts'
 import { aggregate, COUNT } from '../tables/table.ts'
 import {
   changeCodec,
@@ -43,37 +44,13 @@ type AnyCodec = Codec<unknown>
 type KeyOf = (value: unknown, key: unknown) => unknown
 type Combine = (a: unknown, b: unknown, key: unknown) => unknown
 
-/** The parts of the topology builder that these operators use. */
-export interface Wiring {
-  readonly app: string
-  /** The codec of values that have none. */
-  readonly json: AnyCodec
-  add(node: Node): Node
-  /** Wraps an aggregation function, so that a result that cannot be stored fails its record. */
-  guarded(name: string, fold: Fold, codec: AnyCodec): Fold
-  /** Reserves an operator's name. */
-  claim(name: string): void
-  /** Defines the store of a table, and reserves its name. */
-  store(name: string, key: AnyCodec, value: AnyCodec): Store
-  /** Writes an output to an internal topic, and returns the node that reads that topic. */
-  repartition(from: Edge, topic: Topic<unknown, unknown>): Node
-  /** Returns a node that reads an internal topic, which a later part of the topology writes. */
-  feedback(topic: Topic<unknown, unknown>): Node
-  /** Whether the records that reach a node have a dead-letter topic. */
-  hasDeadLetter(node: Node): boolean
-  stream(output: Edge): object
-  table(node: Node): object
-  /** Returns the object through which a handler's state is queried. */
-  queryable(node: Node): object
-  /** Looks up a stream or table that the program has passed. */
-  edgeOf(made: object): Edge
-}
+const LATEST: Fold = { init: () => undefined, add: (_, value) => value }
 
 const resultsOf = (node: Node): Edge => ({ node, port: 'results' })
 
 /** Returns a function that passes a value through, or throws if the store cannot hold it. */
 export function checkOf(wiring: Wiring, { name, value: codec }: Store): KeyOf {
-  const { add } = wiring.guarded(name, { init: () => undefined, add: (_, value) => value }, codec)
+  const { add } = wiring.guarded(name, LATEST, codec)
   return (value, key) => add(undefined, synchronous(value, name), key)
 }
 
@@ -95,7 +72,7 @@ export function streamJoins(wiring: Wiring, left: Edge) {
       wiring.claim(name)
       checkOptionNames(`the codecs argument of ${name}`, codecs, { left: true, right: true })
       const bounds = joinBoundsOf(window)
-      const bufferOf = (side: Side, { value = wiring.json }: Edge): Store => {
+      const bufferOf = (side: Side, { value = storedJson }: Edge): Store => {
         const store = wiring.store(`${name}-${side}`, key, codecs[side] ?? value)
         return { ...store, ...bufferSpanOf(bounds, side) }
       }
@@ -109,7 +86,7 @@ export function streamJoins(wiring: Wiring, left: Edge) {
         const made = map({ node, port }, (pair, k) =>
           inheritDigits(combine((pair as Pair)[0], (pair as Pair)[1], k), ...(pair as Pair)),
         )
-        return wiring.stream({ ...resultsOf(wiring.add(made)), key })
+        return wiring.streamFrom({ ...resultsOf(wiring.add(made)), key })
       }
       const joined = combined(kind === 'join' ? 'results' : WITH_OUTER)
       return Object.assign(joined, {
@@ -118,7 +95,12 @@ export function streamJoins(wiring: Wiring, left: Edge) {
           if (side !== 'left' && side !== 'right') {
             throw new UserError(`unmatched() of ${name} takes 'left' or 'right', not ${side}`)
           }
-          return wiring.stream({ node, port: unmatchedPort(side), key, value: stores[side].value })
+          return wiring.streamFrom({
+            node,
+            port: unmatchedPort(side),
+            key,
+            value: stores[side].value,
+          })
         },
       })
     }
@@ -129,7 +111,7 @@ export function streamJoins(wiring: Wiring, left: Edge) {
 /** Returns the methods of a table that group it or join it with another. */
 export function tableOperators(wiring: Wiring, table: Node) {
   const joinBy = (isLeft: boolean) => {
-    return (name: string, other: object, keyOf: KeyOf, join: Combine, codec = wiring.json) => {
+    return (name: string, other: object, keyOf: KeyOf, join: Combine, codec = storedJson) => {
       const right = wiring.edgeOf(other).node
       return foreignKeyJoin(wiring, name, { left: table, right, isLeft, keyOf, join }, codec)
     }
@@ -146,20 +128,20 @@ export function tableOperators(wiring: Wiring, table: Node) {
     const changes = wiring.add({ ...groups, follows, probes })
     let from = resultsOf(wiring.repartition(resultsOf(changes), topic))
     if (hasDeadLetter) {
-      const store = { ...wiring.store(`${name}-skipped`, key, wiring.json), isPlaced: false }
+      const store = { ...wiring.store(`${name}-skipped`, key, storedJson), isPlaced: false }
       const remedy =
         'Keep deadLetter on its table, or give the groupBy and its aggregations new names'
       const holdsWork = { remedy, follower: name }
       from = resultsOf(wiring.add(Object.assign(skipFailedRows(from, store, value), { holdsWork })))
     }
-    const sum = (storeName: string, fold: GroupFold, codec = wiring.json) => {
+    const sum = (storeName: string, fold: GroupFold, codec = storedJson) => {
       const own = wiring.store(storeName, key, codec)
       const store = {
         ...own,
         detail: `of ${fold === COUNT ? 'counts' : 'aggregates'} of grouped rows`,
       }
       const guarded = wiring.guarded(storeName, foldOfChanges(fold), codec)
-      return wiring.table(wiring.add(aggregate(from, store, guarded, true)))
+      return wiring.tableOf(wiring.add(aggregate(from, store, guarded, true)))
     }
     /** Samples a function of a row and its group. */
     const probe = (name: string, operator: string, sums: object, compute: KeyOf) => {
@@ -174,7 +156,7 @@ export function tableOperators(wiring: Wiring, table: Node) {
       })
     }
     return {
-      aggregate: (storeName: string, fold: GroupFold, codec = wiring.json) => {
+      aggregate: (storeName: string, fold: GroupFold, codec = storedJson) => {
         const sums = sum(storeName, fold, codec)
         const alone: KeyOf = (row, group) => fold.add(fold.init(), row, group)
         probe(storeName, storeName, sums, alone)
@@ -248,7 +230,9 @@ function foreignKeyJoin(wiring: Wiring, name: string, spec: ForeignKeyJoin, code
   const stored = wiring.store(`${name}-subscription-store`, right.key, subscriptionCodec)
   const layout = { kind: 'subscriptions', hasKeyPrefix: true } as const
   wiring.add(respond(spec.right, resultsOf(subscriptions), { ...stored, ...layout }, topic))
-  const responses = [resultsOf(wiring.feedback(topic)), { node: subscriber, port: NO_FOREIGN_KEY }]
+  // The responses go to the partitions that already have the left rows.
+  const feedback = wiring.add(source({ ...sourceOf(topic, true, {}), isAddressed: true }))
+  const responses = [resultsOf(feedback), { node: subscriber, port: NO_FOREIGN_KEY }]
   const check = checkOf(wiring, store)
   const join: Combine = (value, row, key) =>
     check(inheritDigits(spec.join(value, row, key), value, row), key)
@@ -257,5 +241,5 @@ function foreignKeyJoin(wiring: Wiring, name: string, spec: ForeignKeyJoin, code
     isPlaced: left.isPlaced,
     detail: `of ${spec.isLeft ? 'leftJoinBy' : 'joinBy'}`,
   })
-  return wiring.table(wiring.add(result))
+  return wiring.tableOf(wiring.add(result))
 }

@@ -5,15 +5,10 @@ import { durationMs } from '../../../client/options/duration.ts'
 import { inheritDigits } from '../../../client/topics/decimals.ts'
 import type { Edge, Node } from '../../graph/graph.ts'
 import { synchronous } from '../../record-error.ts'
-import type { Store } from '../../stores/store.ts'
 import type { LookupByOptions } from '../source-options.ts'
 
-const GLOBAL = 'global table'
-
-/** Creates the node of a global table. It belongs to no task, and only lookups refer to it. */
-export function globalTableOf(store: Store): Node {
-  return { kind: GLOBAL, name: store.name, inputs: [], store, open: () => () => {} }
-}
+/** The kind of a global table's node. It belongs to no task, and only lookups refer to it. */
+export const GLOBAL = 'global table'
 
 export function isGlobal({ kind }: Node): boolean {
   return kind === GLOBAL
@@ -33,8 +28,9 @@ export function lookup(input: Edge, table: Node, { by, wait, isLeft, join }: Loo
     )
   }
   const waitMs = wait === undefined ? undefined : durationMs(wait)
-  const node: Node = {
-    kind: isLeft ? 'leftLookup' : 'lookup',
+  const kind = isLeft ? 'leftLookup' : 'lookup'
+  return {
+    kind,
     name: table.name!,
     inputs: [input],
     reads: isGlobal(table) ? [] : [table],
@@ -43,16 +39,15 @@ export function lookup(input: Edge, table: Node, { by, wait, isLeft, join }: Loo
       const forward = out('results')
       const rowOf = task.finder(waitMs)
       return (key, value, timestampMs) => {
-        if (value === null) return task.drop(node, 'null_value')
+        if (value === null) return task.drop('null_value')
         const rowKey = by === undefined ? key : synchronous(by(value, key), 'by')
         const hasKey = rowKey !== null && rowKey !== undefined
         const row = hasKey ? rowOf(rowKey, timestampMs) : undefined
-        if (row === undefined && !isLeft) return task.drop(node, hasKey ? 'unmatched' : 'null_key')
+        if (row === undefined && !isLeft) return task.drop(hasKey ? 'unmatched' : 'null_key')
         if (forward === undefined) return
-        const joined = synchronous(join(value, row, key), node.kind)
+        const joined = synchronous(join(value, row, key), kind)
         forward(key, inheritDigits(joined, value, row), timestampMs)
       }
     },
   }
-  return node
 }

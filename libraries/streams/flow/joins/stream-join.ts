@@ -53,7 +53,6 @@ class JoinBuffer {
   /** A record at time `t` matches the other side's records in [t - backMs, t + aheadMs]. */
   readonly backMs: number
   readonly aheadMs: number
-  readonly #retentionMs: number
   readonly #blocks: JoinBlocks
   /** Holds `length key time address` for each record. */
   readonly #index: KeyIndex
@@ -68,7 +67,6 @@ class JoinBuffer {
     this.clock = new WindowClock(task.undo, store, clock, due)
     this.backMs = backMs
     this.aheadMs = aheadMs
-    this.#retentionMs = store.retentionMs!
     this.#index = new KeyIndex(task.undo, index!)
     this.#keptFromMs = clock.keptFromMs ?? 0
     this.#committed = committed
@@ -81,7 +79,7 @@ class JoinBuffer {
   /** Earlier records match no more. As in Kafka Streams, only this side's records expire them. */
   get retainedFromMs(): number {
     const { nowMs, latestMs } = this.clock
-    return Math.max(this.#keptFromMs, Math.min(nowMs, latestMs) - this.#retentionMs)
+    return Math.max(this.#keptFromMs, Math.min(nowMs, latestMs) - this.store.retentionMs!)
   }
 
   /** Buffers a record and returns its address, or undefined if it has already expired. */
@@ -113,14 +111,14 @@ class JoinBuffer {
   onCommitted(): void {
     const fromMs = this.#keptFromMs
     this.#blocks.onCommitted()
-    dropExpired(this.#committed, fromMs, Math.max(DROP_STEP_MS_MIN, this.#retentionMs * DROP_STEP))
+    const stepMs = Math.max(DROP_STEP_MS_MIN, this.store.retentionMs! * DROP_STEP)
+    dropExpired(this.#committed, fromMs, stepMs)
     this.#index.sweep((key) => indexedTimeMs(key) >= fromMs)
   }
 }
 
 /** One side of a join, with the receivers of its unmatched records. */
 interface Half {
-  readonly side: Side
   readonly buffer: JoinBuffer
   readonly outer: Forward | undefined
   readonly unmatched: Forward | undefined
@@ -140,27 +138,23 @@ class Join implements Keeper {
   readonly left: Half
   readonly right: Half
   readonly #task: TaskContext
-  readonly #node: Node
   readonly #matched: Forward | undefined
   readonly #withOuter: Forward | undefined
   /** The ID of the last unmatched record, and how many before it had the same one. */
   #lastId = ''
   #repeats = 0
 
-  constructor(task: TaskContext, node: Node, { kind, bounds, stores }: JoinSpec, out: Outputs) {
+  constructor(task: TaskContext, { kind, bounds, stores }: JoinSpec, out: Outputs) {
     const { beforeMs, afterMs } = bounds
     this.#task = task
-    this.#node = node
     this.#matched = out('results')
     this.#withOuter = out(WITH_OUTER)
     this.left = {
-      side: 'left',
       buffer: new JoinBuffer(task, stores.left, beforeMs, afterMs),
       outer: kind === 'join' ? undefined : this.#withOuter,
       unmatched: out(unmatchedPort('left')),
     }
     this.right = {
-      side: 'right',
       buffer: new JoinBuffer(task, stores.right, afterMs, beforeMs),
       outer: kind === 'outerJoin' ? this.#withOuter : undefined,
       unmatched: out(unmatchedPort('right')),
@@ -204,7 +198,7 @@ class Join implements Keeper {
     const isOpen = address !== undefined && !isLate
     if (isOpen) buffer.clock.watch(timeText(timestampMs) + keyText + address)
     else if (isHeard(own)) this.#emitUnmatched(own, key, value, timestampMs)
-    else this.#task.drop(this.#node, 'late')
+    else this.#task.drop('late')
   }
 
   /**
@@ -275,12 +269,12 @@ class Join implements Keeper {
       const value = buffer.read(dueKey, atMs)
       this.#emitUnmatched(own, key, value, atMs, `${id}\0${uint32Text(this.#repeats)}`)
     } else {
-      this.#task.drop(this.#node, 'unmatched')
+      this.#task.drop('unmatched')
     }
   }
 
   #emitUnmatched(own: Half, key: unknown, value: unknown, timestampMs: number, id?: string): void {
-    const pair: Pair = own.side === 'left' ? [value, undefined] : [undefined, value]
+    const pair: Pair = own === this.left ? [value, undefined] : [undefined, value]
     own.outer?.(key, pair, timestampMs, id)
     own.unmatched?.(key, value, timestampMs, id && `${id}\0`)
   }
@@ -344,17 +338,15 @@ export function streamJoin(spec: JoinSpec): readonly [leftBuffer: Node, join: No
       },
     },
     open(task, out) {
-      const join = new Join(task, node, spec, out)
+      const join = new Join(task, spec, out)
       const { left, right } = join
-      task.keep(node, join)
-      task.keep(leftBuffer, {
-        take: () => left.buffer.take(right.buffer),
-        onCommitted: () => left.buffer.onCommitted(),
-      })
+      task.keep(join)
+      const take = () => left.buffer.take(right.buffer)
+      task.keep({ take, onCommitted: () => left.buffer.onCommitted() }, leftBuffer)
       return (key, given, timestampMs) => {
         const isLeft = given instanceof FromLeft
         const value = isLeft ? given.value : given
-        if (value === null || value === undefined) return task.drop(node, 'null_value')
+        if (value === null || value === undefined) return task.drop('null_value')
         checks[isLeft ? 'left' : 'right'](value, key)
         join.add(isLeft ? left : right, key, value, timestampMs)
       }

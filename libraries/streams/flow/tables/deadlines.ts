@@ -70,7 +70,7 @@ export interface Distinct {
 
 /** Creates a node that passes on only the first of equal records. */
 export function distinct(input: Edge, store: Store, { by, untilMs, graceMs }: Distinct): Node {
-  const node: Node = {
+  return {
     kind: 'distinct',
     name: store.name,
     inputs: [input],
@@ -79,9 +79,9 @@ export function distinct(input: Edge, store: Store, { by, untilMs, graceMs }: Di
     open(task, out) {
       const seen = new Deadlines(task, store, () => {})
       const forward = out('results')
-      task.keep(node, seen)
+      task.keep(seen)
       return (key, value, timestampMs) => {
-        if (value === null) return task.drop(node, 'null_value')
+        if (value === null) return task.drop('null_value')
         const info = { timestampMs, headers: task.headers() }
         const identity = by === undefined ? '' : textOfIdentity(by(value, key, info), store.name)
         const nowMs = untilMs === undefined ? -1 : task.eventMs()
@@ -100,14 +100,13 @@ export function distinct(input: Edge, store: Store, { by, untilMs, graceMs }: Di
       }
     },
   }
-  return node
 }
 
 /** Creates a node that passes on the changes of a table, and deletes rows that have not changed. */
 export function expiry(changes: Edge, store: Store, ttlMs: number): Node {
   // In a table with `time`, an old row is also processed at its old time.
   const hasOwnTime = upstreamOf([changes.node]).some(isUnordered)
-  const node: Node = {
+  return {
     kind: 'expiry',
     name: store.name,
     inputs: [changes],
@@ -119,7 +118,7 @@ export function expiry(changes: Edge, store: Store, ttlMs: number): Node {
       const deadlines = new Deadlines(task, store, (id, dueMs) => {
         expired(store.key.decode(bytesOf(id)), gone, dueMs, dueText(dueMs) + id)
       })
-      task.keep(node, deadlines)
+      task.keep(deadlines)
       return (key, change, timestampMs) => {
         const [id, nowMs] = [deadlines.cells.textOf(key), task.eventMs()]
         // An old timestamp does not shorten the life of a row.
@@ -134,5 +133,4 @@ export function expiry(changes: Edge, store: Store, ttlMs: number): Node {
       }
     },
   }
-  return node
 }

@@ -11,7 +11,8 @@ import type { Edge, Node } from '../../graph/graph.ts'
 import { roundedBytesOf } from '../../migrations/rounded-rows.ts'
 import { murmur3Text } from '../../stores/murmur3.ts'
 import type { Store } from '../../stores/store.ts'
-import { type Fold, StoreCache } from '../../stores/store-cache.ts'
+import type { Fold } from '../../stores/store-cache.ts'
+import { IndexedStore } from '../indexed-store.ts'
 import { ROW_CHANGES, type RowChange } from './table.ts'
 
 /** An aggregation from which a value can be removed again. */
@@ -90,16 +91,17 @@ export function regroup(
  * then counts as absent, so the store remembers how often each value must not be subtracted.
  */
 export function skipFailedRows(changes: Edge, store: Store, rows: Codec<unknown>): Node {
-  const node: Node = {
+  return {
     kind: 'skipped rows',
     name: store.name,
     inputs: [changes],
     store,
     open(task, out) {
-      const cells = new StoreCache(store, task.load(store).committed, task.undo)
+      const counts = new IndexedStore(store, task.load(store), task.undo)
+      const { cells } = counts
       const forward = out('results')
       const bytesOf = (row: unknown) => (row === undefined ? undefined : withoutDigits(rows, row))
-      task.keep(node, { take: () => cells.take(() => undefined), onCommitted: () => cells.trim() })
+      task.keep(counts)
       return (key, change, timestampMs) => {
         const { before, after } = change as RowChange
         /** Changes the count of a value, unless it would become negative. */
@@ -124,7 +126,6 @@ export function skipFailedRows(changes: Edge, store: Store, rows: Codec<unknown>
       }
     },
   }
-  return node
 }
 
 /** Converts an aggregation of rows to one of their changes. */

@@ -1,19 +1,11 @@
 /** Table operators: tables read from a topic, and aggregations by key. */
 
 import { isUtf8 } from 'node:buffer'
-import type {
-  Edge,
-  Forward,
-  Keeper,
-  Node,
-  Outputs,
-  Row,
-  Source,
-  TaskContext,
-} from '../../graph/graph.ts'
+import type { Edge, Forward, Node, Outputs, Row, Source, TaskContext } from '../../graph/graph.ts'
 import { unroundingFold } from '../../migrations/rounded-values.ts'
 import type { Store } from '../../stores/store.ts'
-import { type CacheEntry, type Change, type Fold, StoreCache } from '../../stores/store-cache.ts'
+import type { CacheEntry, Change, Fold } from '../../stores/store-cache.ts'
+import { IndexedStore } from '../indexed-store.ts'
 import { Updates } from '../updates.ts'
 
 /** The output of a table that has a `RowChange` for every update. */
@@ -32,36 +24,30 @@ export const COUNT = {
   merge: (a: unknown, b: unknown) => (a as number) + (b as number),
 }
 
-export class Rows implements Keeper {
-  readonly #cells: StoreCache
+class Rows extends IndexedStore {
   readonly #updates: Updates
   readonly #rowChanges: Forward | undefined
   readonly #beforeChange: TaskContext['beforeChange']
   readonly #isOutlier: TaskContext['isOutlier']
 
-  constructor(task: TaskContext, node: Node, out: Outputs) {
-    const store = node.store!
-    task.keep(node, this)
-    this.#cells = new StoreCache(store, task.load(store).committed, task.undo)
+  constructor(task: TaskContext, store: Store, out: Outputs) {
+    super(store, task.load(store), task.undo)
+    task.keep(this)
     this.#updates = new Updates(task, out)
     this.#rowChanges = out(ROW_CHANGES)
     this.#beforeChange = task.beforeChange
     this.#isOutlier = task.isOutlier
   }
 
-  get uncommittedBytes(): number {
-    return this.#cells.uncommittedBytes
-  }
-
   row(key: unknown): Row {
-    return this.#cells.get(key)
+    return this.cells.get(key)
   }
 
   set(key: unknown, value: unknown, timestampMs: number): void {
-    const cell = this.#cells.get(key)
+    const cell = this.cells.get(key)
     const before = cell.value
     this.#beforeChange?.(key, cell, timestampMs, value)
-    this.#cells.set(cell, value, timestampMs)
+    this.cells.set(cell, value, timestampMs)
     this.#forward(key, before, cell)
   }
 
@@ -72,24 +58,20 @@ export class Rows implements Keeper {
   }
 
   add(fold: Fold, key: unknown, value: unknown, timestampMs: number): void {
-    const cell = this.#cells.get(key)
+    const cell = this.cells.get(key)
     const before = cell.value
     this.#beforeChange?.(key, cell, timestampMs, value)
-    this.#cells.add(cell, fold, value, timestampMs)
+    this.cells.add(cell, fold, value, timestampMs)
     if (cell.timestampMs > timestampMs && this.#isOutlier(cell.timestampMs)) {
-      this.#cells.set(cell, cell.value, timestampMs)
+      this.cells.set(cell, cell.value, timestampMs)
     }
     this.#forward(key, before, cell)
   }
 
-  take(): readonly Change[] {
-    const changes = this.#cells.take(({ key }) => key)
+  override take(): readonly Change[] {
+    const changes = this.cells.take(({ key }) => key)
     this.#updates.flush(changes)
     return changes
-  }
-
-  onCommitted(): void {
-    this.#cells.trim()
   }
 
   #forward(key: unknown, before: unknown, { value: after, timestampMs }: CacheEntry): void {
@@ -98,43 +80,36 @@ export class Rows implements Keeper {
   }
 }
 
+/** Creates the node of a table. `open` returns the function that changes its rows for a record. */
+export function tableNode(
+  kind: string,
+  inputs: readonly Edge[],
+  store: Store,
+  open: (rows: Rows, task: TaskContext) => Forward,
+): Node {
+  const { name } = store
+  return { kind, name, inputs, store, open: (task, out) => open(new Rows(task, store, out), task) }
+}
+
 /** Creates a node that aggregates records by key. */
 export function aggregate(input: Edge, store: Store, fold: Fold, isIsolated = false): Node {
-  const node: Node = {
-    kind: 'aggregate',
-    name: store.name,
-    inputs: [input],
-    store,
-    isIsolated,
-    open(task, out) {
-      const rows = new Rows(task, node, out)
-      const exactFold = unroundingFold(task.load(store).rounded, fold)
-      return (key, value, timestampMs) => {
-        if (value === null) return task.drop(node, 'null_value')
-        rows.add(exactFold, key, value, timestampMs)
-      }
-    },
-  }
-  return node
+  const node = tableNode('aggregate', [input], store, (rows, task) => {
+    const exactFold = unroundingFold(task.load(store).rounded, fold)
+    return (key, value, timestampMs) => {
+      if (value === null) return task.drop('null_value')
+      rows.add(exactFold, key, value, timestampMs)
+    }
+  })
+  return { ...node, isIsolated }
 }
 
 /** Creates a node that materializes the latest value of each key in a topic. */
 export function tableOf(source: Source, copy: Store): Node {
   const store = source.dead === undefined ? copy : { ...copy, accepts: decodesIn(copy) }
-  const node: Node = {
-    kind: 'table',
-    name: store.name,
-    inputs: [],
-    source,
-    store,
-    open(task, out) {
-      const rows = new Rows(task, node, out)
-      return (key, value, timestampMs) => {
-        rows.set(key, value ?? undefined, timestampMs)
-      }
-    },
-  }
-  return node
+  const node = tableNode('table', [], store, (rows) => (key, value, timestampMs) => {
+    rows.set(key, value ?? undefined, timestampMs)
+  })
+  return { ...node, source }
 }
 
 function decodesIn(store: Store): NonNullable<Store['accepts']> {

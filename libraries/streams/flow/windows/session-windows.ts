@@ -4,14 +4,7 @@
  */
 
 import type { Edge, Node } from '../../graph/graph.ts'
-import {
-  CLOCK_KEY,
-  indexedTimeMs,
-  indexPrefix,
-  TIME_BYTES,
-  timeAt,
-  timeText,
-} from '../../state/layout.ts'
+import { CLOCK_KEY, indexPrefix, TIME_BYTES, timeAt, timeText } from '../../state/layout.ts'
 import type { Store } from '../../stores/store.ts'
 import type { CacheEntry, Fold } from '../../stores/store-cache.ts'
 import { type OnLate, WindowedState, windowedNode } from './windowed-state.ts'
@@ -59,12 +52,6 @@ class Sessions extends WindowedState<SessionFold> {
       clock.watch(cell.storeKey)
     }
     updates.immediate?.({ key, startMs, endMs }, sum ?? null, endMs)
-  }
-
-  override onCommitted(): void {
-    super.onCommitted()
-    const { closedMs } = this.clock
-    this.index.sweep((key) => indexedTimeMs(key) >= closedMs)
   }
 
   /** Returns the sessions of a key within the gap of a timestamp, in time order. */

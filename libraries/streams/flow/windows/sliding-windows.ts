@@ -8,7 +8,7 @@
  */
 
 import type { Edge, Node, Row } from '../../graph/graph.ts'
-import { indexedTimeMs, indexPrefix, timeAt, timeText } from '../../state/layout.ts'
+import { indexPrefix, timeAt, timeText } from '../../state/layout.ts'
 import type { Store } from '../../stores/store.ts'
 import type { Fold } from '../../stores/store-cache.ts'
 import { type OnLate, WindowedState, windowedNode } from './windowed-state.ts'
@@ -37,12 +37,6 @@ class SlidingWindows extends WindowedState {
     const around = this.#around(record, ownMs)
     if (timestampMs < sizeMs) this.#addEarly(record, around)
     else this.#add(record, around, ownMs)
-  }
-
-  override onCommitted(): void {
-    super.onCommitted()
-    const fromMs = this.clock.closedMs - this.store.reachMs
-    this.index.sweep((key) => indexedTimeMs(key) >= fromMs)
   }
 
   /** Finds the windows that start in [ownMs, t + 1], and the one before them if it is in reach. */

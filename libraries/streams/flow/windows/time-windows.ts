@@ -7,22 +7,15 @@ import type { Edge, Node, Outputs, TaskContext } from '../../graph/graph.ts'
 import type { Store } from '../../stores/store.ts'
 import type { Fold } from '../../stores/store-cache.ts'
 import { type OnLate, WindowedState, windowedNode } from './windowed-state.ts'
-import { endMsOf, firstStartMs, type TimeWindows } from './windows.ts'
+import { endMsOf, firstStartMs } from './windows.ts'
 
 class Windows extends WindowedState {
-  readonly #windows: TimeWindows
   /** No stored window starts after this time. */
-  #newestMs: number
-
-  constructor(task: TaskContext, store: Store, windows: TimeWindows, fold: Fold, out: Outputs) {
-    super(task, store, fold, out)
-    this.#windows = windows
-    this.#newestMs = task.load(store).windows!.newestMs
-  }
+  #newestMs = this.task.load(this.store).windows!.newestMs
 
   protected aggregate(key: unknown, value: unknown, timestampMs: number, onLate: OnLate): void {
-    const { advanceMs } = this.#windows
-    const firstMs = firstStartMs(this.#windows, timestampMs)
+    const advanceMs = this.store.advanceMs!
+    const firstMs = firstStartMs(this.store, timestampMs)
     if (firstMs < this.closedMs) onLate(firstMs, endMsOf(this.store, firstMs))
     for (let startMs = firstMs; startMs <= timestampMs; startMs += advanceMs) {
       if (startMs < this.closedMs) continue
@@ -40,15 +33,10 @@ class Windows extends WindowedState {
   }
 }
 
-export function aggregateTimeWindows(
-  input: Edge,
-  store: Store,
-  windows: TimeWindows,
-  fold: Fold,
-): Node {
-  const kind = windows.advanceMs === windows.sizeMs ? 'tumbling' : 'hopping'
-  const open = (task: TaskContext, out: Outputs) => new Windows(task, store, windows, fold, out)
-  const { advanceMs, calendar } = windows
+export function aggregateTimeWindows(input: Edge, store: Store, fold: Fold): Node {
+  const { sizeMs, advanceMs = sizeMs, calendar } = store
+  const open = (task: TaskContext, out: Outputs) => new Windows(task, store, fold, out)
   if (calendar !== undefined) return windowedNode('calendar', input, store, open)
+  const kind = advanceMs === sizeMs ? 'tumbling' : 'hopping'
   return windowedNode(kind, input, store, open, (ms) => Math.ceil(ms / advanceMs) * advanceMs)
 }

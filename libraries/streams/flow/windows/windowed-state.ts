@@ -1,13 +1,13 @@
 /** The state that the aggregations over time windows, sliding windows and sessions share. */
 
 import { UserError } from '../../../../base/errors.ts'
-import type { Edge, Forward, Keeper, Node, Outputs, TaskContext } from '../../graph/graph.ts'
+import type { Edge, Forward, Node, Outputs, TaskContext } from '../../graph/graph.ts'
 import { unroundingFold } from '../../migrations/rounded-values.ts'
 import type { CommittedStore } from '../../state/committed-store.ts'
-import { CLOCK_KEY, PREFIX, TIME_BYTES, timeAt } from '../../state/layout.ts'
-import { KeyIndex } from '../../stores/key-index.ts'
+import { CLOCK_KEY, indexedTimeMs, PREFIX, TIME_BYTES, timeAt } from '../../state/layout.ts'
 import type { Store } from '../../stores/store.ts'
-import { type Change, type Fold, StoreCache } from '../../stores/store-cache.ts'
+import type { Change, Fold } from '../../stores/store-cache.ts'
+import { IndexedStore } from '../indexed-store.ts'
 import { Updates } from '../updates.ts'
 import { decodeClock, dropExpired, WindowClock } from './window-clock.ts'
 import { closedBeforeMs, endMsOf, type Windowed } from './windows.ts'
@@ -58,29 +58,26 @@ export function checkRetained(store: Store, rows: CommittedStore, fromMs: number
   )
 }
 
-export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
+/** For sessions and sliding windows, the index has those that a record can still use. */
+export abstract class WindowedState<F extends Fold = Fold> extends IndexedStore {
+  protected readonly task: TaskContext
   protected readonly store: Store
   protected readonly fold: F
-  protected readonly cells: StoreCache
   protected readonly clock: WindowClock
   protected readonly updates: Updates
-  /** For sessions and sliding windows, those that a record can still use, by key and by time. */
-  protected readonly index: KeyIndex
   /** The windows before this time have closed at the current record. */
   protected closedMs = 0
-  readonly #task: TaskContext
   readonly #final: Forward | undefined
   readonly #committed: CommittedStore
   /** The windows before this time had expired at the last `take`. */
   #expiredMs = 0
 
   constructor(task: TaskContext, store: Store, fold: F, out: Outputs) {
-    const { committed, windows, index, rounded } = task.load(store)
-    this.#task = task
+    super(store, task.load(store), task.undo)
+    const { committed, windows, rounded } = task.load(store)
+    this.task = task
     this.store = store
     this.fold = unroundingFold(rounded, fold)
-    this.cells = new StoreCache(store, committed, task.undo)
-    this.index = new KeyIndex(task.undo, index!)
     this.updates = new Updates(task, out)
     this.#final = out('final')
     const due = this.#final === undefined ? undefined : windows!.due
@@ -98,7 +95,7 @@ export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
 
   add(key: unknown, value: unknown, timestampMs: number, onLate: OnLate): void {
     this.clock.onRecord(timestampMs)
-    this.closedMs = this.clock.closedAt(this.#task.eventMs())
+    this.closedMs = this.clock.closedAt(this.task.eventMs())
     this.aggregate(key, value, timestampMs, onLate)
   }
 
@@ -122,11 +119,7 @@ export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
     )
   }
 
-  get uncommittedBytes(): number {
-    return this.cells.uncommittedBytes
-  }
-
-  take(): readonly Change[] {
+  override take(): readonly Change[] {
     const changes = this.cells.take(({ storeKey, key }) => windowedKey(this.store, storeKey, key))
     this.updates.flush(changes)
     // The clock moves on during the commit, and a crash would undo that.
@@ -134,7 +127,9 @@ export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
     return this.clock.take(changes)
   }
 
-  onCommitted(): void {
+  override onCommitted(): void {
+    const fromMs = this.clock.closedMs - this.store.reachMs
+    this.index.sweep((key) => indexedTimeMs(key) >= fromMs)
     this.cells.trim(this.clock.emittedToMs - this.store.reachMs)
     dropExpired(this.#committed, this.#expiredMs, this.store.retentionMs! * DROP_STEP)
   }
@@ -149,7 +144,7 @@ export function windowedNode(
   /** Returns the earliest window that can begin at or after a time. */
   firstWindowFrom = (timeMs: number) => timeMs,
 ): Node {
-  const node: Node = {
+  return {
     kind,
     name: store.name,
     inputs: [input],
@@ -162,15 +157,14 @@ export function windowedNode(
     open(task, out) {
       const state = open(task, out)
       const late = out('late')
-      task.keep(node, state)
+      task.keep(state)
       return (key, value, timestampMs) => {
-        if (value === null) return task.drop(node, 'null_value')
+        if (value === null) return task.drop('null_value')
         state.add(key, value, timestampMs, (startMs, endMs) => {
-          task.drop(node, 'late')
+          task.drop('late')
           late?.(key, { value, startMs, endMs }, timestampMs)
         })
       }
     },
   }
-  return node
 }

@@ -173,15 +173,17 @@ function wholeMs(what: string, duration: Duration, leastMs: number): number {
 }
 
 /** Returns the start of the earliest window that contains a timestamp. */
-export function firstStartMs({ sizeMs, advanceMs, calendar }: TimeWindows, timeMs: number): number {
+export function firstStartMs(windows: Spacing, timeMs: number): number {
+  const { sizeMs, advanceMs = sizeMs, calendar } = windows
   if (calendar !== undefined) return calendar.periodAt(timeMs).startMs
   return Math.floor(Math.max(0, timeMs - sizeMs + advanceMs) / advanceMs) * advanceMs
 }
 
+type Spacing = Pick<Store, 'sizeMs' | 'advanceMs' | 'calendar'>
 type Closing = Pick<Store, 'sizeMs' | 'lagMs' | 'calendar'>
 
 /** Returns the end of the window that starts at a time. */
-export function endMsOf({ sizeMs, calendar }: Omit<Closing, 'lagMs'>, startMs: number): number {
+export function endMsOf({ sizeMs, calendar }: Spacing, startMs: number): number {
   return calendar === undefined ? startMs + sizeMs : calendar.periodAt(startMs).endMs
 }
 

@@ -1,4 +1,4 @@
-/** What the tasks need to know about the topics: size limits, retention and partitioners. */
+/** Prepares an application's topics, and follows their counts, limits and partitioners. */
 
 import { topicExists } from '../../client/admin/setup.ts'
 import { topicSetting } from '../../client/admin/topic-setting.ts'
@@ -6,26 +6,24 @@ import type { Cluster } from '../../client/cluster.ts'
 import type { FetchedBatches } from '../../client/fetched-batches.ts'
 import type { PartitionerName } from '../../client/partitioner.ts'
 import { externalTopicsOf } from '../graph/dataflow.ts'
-import { changelogOf, type Definition, needsChangelog } from '../graph/definition.ts'
+import { changelogOf, type Definition, inputsOf, needsChangelog } from '../graph/definition.ts'
 import { placedTopicsOf } from '../graph/partitioners.ts'
-import { internalTopicsOf, ROW_BYTES_MIN, rowTopicsOf, type TopicFacts } from '../graph/topics.ts'
+import { internalTopicsOf, rowTopicsOf, type TopicFacts } from '../graph/topics.ts'
+import type { TopicPartition } from '../partition.ts'
 import type { Store } from '../stores/store.ts'
+import { enforceDeadlines } from './erasure.ts'
 import { trySetting } from './internal-topic.ts'
 import { PartitionerChoice } from './partitioner-choice.ts'
 import type { PlacementDeps } from './placed-state.ts'
+import { ADDED_BYTES, prepareTopics, rowBytesFor } from './topic-setup.ts'
 
 /** Kafka's default `max.message.bytes`. */
 const DEFAULT_MAX_BYTES = 1_048_588
 /** The header of a batch and the lengths in a record, which count toward that limit. */
 const BATCH_OVERHEAD_BYTES = 100
-/** Allows for the keys and headers that the application adds to a record. */
-const ADDED_BYTES = 64 * 1024
 /** Allows for the key and the stamp of a row whose topic cannot be given more capacity. */
 const ROW_OVERHEAD_BYTES = 1024
-
-/** The change of a row carries both its old and its new value. */
-export const rowBytesFor = (inputBytes: number): number =>
-  Math.min(Math.max(ROW_BYTES_MIN, 2 * inputBytes + ADDED_BYTES), 2 ** 31 - 1)
+const COUNTS_AGE_MS_MAX = 1000
 
 export class ClusterTopics implements TopicFacts {
   /** The size of a row that the internal topics accept by their settings. */
@@ -40,11 +38,18 @@ export class ClusterTopics implements TopicFacts {
   readonly #requestedBytes = new Map<string, number>()
   /** The partitioner of each topic whose keys meet state or other keys. */
   readonly #choices = new Map<string, PartitionerChoice>()
+  /** The partition counts with which the topics were last set up. */
+  #counts: ReadonlyMap<string, number> = new Map()
+  /** With counts that are no older than any grace, no window closes before an unknown partition. */
+  readonly #countsAgeMsMax: number
+  #countedMs = Number.NEGATIVE_INFINITY
 
   constructor(deps: PlacementDeps) {
     const { cluster, app } = deps
     this.#cluster = cluster
     this.#app = app
+    const gracesMs = app.flow.nodes.flatMap(({ timing }) => timing?.graceMs ?? [])
+    this.#countsAgeMsMax = Math.min(COUNTS_AGE_MS_MAX, ...gracesMs)
     for (const part of app.parts) {
       const choice = new PartitionerChoice(deps, part)
       if (part.stores.length === 0 && !choice.hasRepartitionTopic) continue
@@ -56,6 +61,55 @@ export class ClusterTopics implements TopicFacts {
         if (topic !== undefined) this.#maxBytes.set(topic, undefined)
       }
     }
+  }
+
+  /** Checks and creates the topics. Throws UserError, KafkaError or ClientError. */
+  async prepare(): Promise<void> {
+    await this.#readRetention()
+    await this.#setUp()
+    await this.#readFacts()
+  }
+
+  /** Returns true if a partition count has changed. Throws UserError, KafkaError or ClientError. */
+  async check(): Promise<boolean> {
+    for (const { changelog } of this.#app.globals) await this.#cluster.refresh(changelog)
+    // Writing to a changelog need not reveal that it has a new ID.
+    for (const topic of internalTopicsOf(this.#app)) {
+      if (this.#cluster.known(topic) !== undefined) await this.#cluster.refresh(topic)
+    }
+    await this.#readFacts()
+    return this.#checkCounts(inputsOf(this.#app))
+  }
+
+  /** Like `check`, but only counts the partitions of the input, unless it has just done so. */
+  async checkGrowth(): Promise<boolean> {
+    const nowMs = this.#cluster.clock.monotonicMs()
+    if (nowMs - this.#countedMs < this.#countsAgeMsMax) return false
+    const hasGrown = await this.#checkCounts(externalTopicsOf(this.#app.flow.nodes))
+    this.#countedMs = nowMs
+    return hasGrown
+  }
+
+  async #checkCounts(topics: readonly string[]): Promise<boolean> {
+    const found = await Promise.all(topics.map((topic) => this.#cluster.refresh(topic)))
+    if (found.every((one) => one.partitions.length === this.#counts.get(one.name))) return false
+    await this.#setUp()
+    return true
+  }
+
+  knows({ topic, partition }: TopicPartition): boolean {
+    return partition < (this.#counts.get(topic) ?? 0)
+  }
+
+  async #setUp(): Promise<void> {
+    this.#counts = await prepareTopics(this.#cluster, this.#app, (store) => this.backupOf(store))
+  }
+
+  async #readFacts(): Promise<void> {
+    // In an outage, the retries of one would pile up behind each failure of the other.
+    await this.#readLimits()
+    await this.readPartitioners()
+    await enforceDeadlines(this.#cluster, this.#app)
   }
 
   partitionCount(topic: string): number {
@@ -104,7 +158,7 @@ export class ClusterTopics implements TopicFacts {
   }
 
   /** Finds the tables that can lose rows. Call this once, before the topics are created. */
-  async readRetention(): Promise<void> {
+  async #readRetention(): Promise<void> {
     for (const store of this.#app.flow.stores.filter(({ isCopy }) => isCopy)) {
       const policy = await topicSetting(this.#cluster, store.changelog, 'cleanup.policy')
       if (policy === 'compact') this.#compacted.add(store.changelog)
@@ -113,7 +167,7 @@ export class ClusterTopics implements TopicFacts {
     }
   }
 
-  async readLimits(): Promise<void> {
+  async #readLimits(): Promise<void> {
     await Promise.all(
       [...this.#maxBytes.keys()].map(async (topic) => {
         if (await this.#isMissing(topic)) return
@@ -155,7 +209,7 @@ export class ClusterTopics implements TopicFacts {
   }
 
   /** Chooses the partitioners that fetched records depend on. */
-  async prepare(fetched: readonly FetchedBatches[]): Promise<void> {
+  async choosePartitioners(fetched: readonly FetchedBatches[]): Promise<void> {
     for (const [choice, own] of Map.groupBy(fetched, ({ topic }) => this.#choices.get(topic))) {
       if (choice?.isDecided === false) await choice.prepare(own)
     }
