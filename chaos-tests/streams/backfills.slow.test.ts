@@ -142,4 +142,43 @@ describe('a lookup that misses', () => {
         assert.deepEqual(await pricesOf(site, 1), [5])
       }))
   }
+
+  it('delays live results by a second however many miss, and gives them again on a backlog', () =>
+    Site.play('live misses', async (site) => {
+      for (const one of ['sales', 'catalog', 'live', 'backlog']) await site.create(one, 1)
+      const nowMs = () => Math.floor(site.client.clock.nowMs())
+      const delaysMs: number[] = []
+      const programOf = (name: string) => () =>
+        app(name, (t) => {
+          const rows = t.table('rows', numbers('catalog'), { backdate: false })
+          t.stream(numbers('sales'))
+            .leftLookup(rows.filter('not-free', Boolean), (writtenMs, row) => {
+              delaysMs.push(nowMs() - writtenMs)
+              return row ?? -1
+            })
+            .to(numbers(name))
+        })
+      const sell = (key: string) => site.write('sales', [{ key, value: nowMs() }])
+      const list = (key: string, value: number, aheadMs = 0) =>
+        site.write('catalog', [{ key, value, timestampMs: nowMs() + aheadMs }])
+      await site.start('a', programOf('live'))
+      await list('tea', 1)
+      await sell('tea')
+      const expected = [['tea', 1]]
+      for (let round = 2; round < 18; round++) {
+        await site.runFor(250)
+        await list(`fast ${round}`, round, 200)
+        for (const key of ['none', 'tea', `fast ${round}`, `late ${round}`]) await sell(key)
+        await site.runFor(5)
+        for (const price of [0, round, 99]) await list(`late ${round}`, price)
+        await list('tea', round)
+        expected.push(['none', -1], ['tea', round - 1])
+        expected.push([`fast ${round}`, round], [`late ${round}`, round])
+      }
+      assert.deepEqual(await site.read('live', expected.length), expected)
+      assert.ok(delaysMs[0]! < 200, `a hit took ${delaysMs[0]} ms`)
+      assert.ok(Math.max(...delaysMs) < 1300, `a result took ${Math.max(...delaysMs)} ms`)
+      await site.start('b', programOf('backlog'))
+      assert.deepEqual(await site.read('backlog', expected.length), expected)
+    }))
 })

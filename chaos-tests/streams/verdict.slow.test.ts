@@ -1,7 +1,7 @@
 /** The checks before a start give every reason in one error, and advice that is right. */
 import assert from 'node:assert/strict'
-import { topicExists } from '../../libraries/client/admin/setup.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
+import { topicExists } from '../../libraries/client/admin/setup.ts'
 import { rebuildVerdict } from '../../libraries/client/admin/stream-rebuild.ts'
 import { PARTITIONERS } from '../../libraries/client/partitioner.ts'
 import { TransactionalProducer } from '../../libraries/client/transactional-producer.ts'
