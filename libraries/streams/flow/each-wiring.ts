@@ -10,9 +10,9 @@ import type { StoredValue } from '../state/committed-store.ts'
 import { type EachSpec, each, type Undecoded } from './calls/each.ts'
 import type { EachOptions, Topics } from './calls/each-types.ts'
 import { policyOf } from './calls/options.ts'
+import type { Wiring } from './joins/join-wiring.ts'
 import { EACH_OPTIONS, TIME_OPTIONS } from './option-names.ts'
 import { sourceOf, type TimeOptions } from './source-options.ts'
-import type { Wiring } from './stream.ts'
 
 type AnyTopic = Topic<unknown, unknown>
 type Options = EachOptions<unknown, unknown, unknown> & TimeOptions

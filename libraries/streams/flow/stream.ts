@@ -40,7 +40,7 @@ import type { EachFunction, EachOptions } from './calls/each-types.ts'
 import type { MapAsyncOptions, SinkOptions } from './calls/options.ts'
 import { derivedTables } from './derived-tables.ts'
 import { addEach } from './each-wiring.ts'
-import { streamJoins, tableOperators } from './joins/join-wiring.ts'
+import { streamJoins, tableOperators, type Wiring } from './joins/join-wiring.ts'
 import { GLOBAL, isGlobal, type Lookup, lookup } from './joins/lookup.ts'
 import {
   filter,
@@ -453,11 +453,8 @@ type AnyStream = Stream<unknown, unknown>
 type AnyCodec = Codec<unknown>
 type AnyTopic = Topic<unknown, unknown>
 
-/** What the operators that consist of several nodes use to add them to the topology. */
-export type Wiring = Omit<Flow, 'stream' | 'table' | 'finish'>
-
 /** Builds the topology from the operators that a program declares. */
-export class Flow {
+export class Flow implements Wiring {
   readonly app: string
   readonly nodes: Node[] = []
   readonly globals: Store[] = []
@@ -526,19 +523,16 @@ export class Flow {
     return queryable(storeNode(GLOBAL, store), { isGlobal: true } as const)
   }
 
-  /** Looks up a stream or table that the program has passed. */
   edgeOf(made: object): Edge {
     const edge = edgeOf(made)
     if (!isGlobal(edge.node)) return edge
     throw new UserError(`${edge.node.name} is a global table, which only lookups can use`)
   }
 
-  /** Returns the object through which a handler's state is queried. */
   stateOf(node: Node): object {
     return queryable(node, { isState: true })
   }
 
-  /** Whether the records that reach a node have a dead-letter topic. */
   hasDeadLetter(node: Node): boolean {
     return deadLetterOf(new Dataflow(partsOf(this.nodes)), node) !== undefined
   }
@@ -552,7 +546,6 @@ export class Flow {
     return this.add(Object.assign(node, { ignoresValues: fold === COUNT }))
   }
 
-  /** Writes to a repartition topic and returns the node that reads it. */
   repartition(from: Edge, topic: Topic<unknown, unknown>, keyOf?: Change): Node {
     this.add(sink(from, topic, true, keyOf))
     return this.add(source(sourceOf(topic, true, {})))
@@ -709,7 +702,6 @@ export class Flow {
     }
   }
 
-  /** Wraps an aggregation function, so that a result that cannot be stored fails its record. */
   guarded<F extends Fold & Partial<SessionFold>>(name: string, fold: F, codec: AnyCodec): F {
     const guard = new ValueGuard(storedCodecOf(codec))
     this.guards.set(name, guard)
@@ -779,7 +771,6 @@ export class Flow {
     })
   }
 
-  /** Defines the store of a table, and reserves its name. */
   store(name: string, key: AnyCodec, codec: AnyCodec): Store {
     this.claim(name)
     const changelog = changelogOf(this.app, name)
@@ -788,7 +779,6 @@ export class Flow {
     return { kind: 'table', name, key, value, changelog, isPlaced, isCopy: false, ...FOR_EVER }
   }
 
-  /** Reserves an operator's name. */
   claim(name: string): void {
     checkTopicName(name)
     if (this.#names.has(name)) throw new UserError(`${this.app} has two operators named '${name}'`)

@@ -7,8 +7,8 @@
 import { rejectDuplicate } from '../release/task-stores.ts'
 import type { Store } from '../stores/store.ts'
 import { sourceOf } from '../stores/store-form.ts'
-import { canBeMoved, isTaken, spellingsIn } from './spellings.ts'
 import type { Migration, OpenStore, Step } from './step.ts'
+import { canBeMoved, isTaken, spellingsIn } from './step.ts'
 
 export const handlerKeys: Step = {
   subject: 'keys',

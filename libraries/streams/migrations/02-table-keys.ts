@@ -7,8 +7,7 @@
 import { hasCurrentChangelog, rejectDuplicate } from '../release/task-stores.ts'
 import type { CommittedStore } from '../state/committed-store.ts'
 import type { Store } from '../stores/store.ts'
-import { canBeMoved, isTaken, spellingsIn } from './spellings.ts'
-import type { Migration, Step } from './step.ts'
+import { canBeMoved, isTaken, type Migration, type Step, spellingsIn } from './step.ts'
 
 export const tableKeys: Step = {
   subject: 'keys',

@@ -1,10 +1,13 @@
 /** A step of the migration stage, and its means to read stores and write their changelogs. */
+
 import { bytesOf } from '../../../base/byte-text.ts'
+import { isPlainJson } from '../../client/topics/codec.ts'
 import type { Definition } from '../graph/definition.ts'
 import { keyOf, type Output, type Position } from '../partition.ts'
 import type { StoreAccess } from '../release/task-stores.ts'
 import type { CommittedStore, StoredValue, StoreSource } from '../state/committed-store.ts'
 import { topicSourceOf } from '../stores/foreign-records.ts'
+import { spellingsIn as allSpellingsIn } from '../stores/spellings.ts'
 import type { Store } from '../stores/store.ts'
 import { CHANGE_BYTES } from '../stores/store-cache.ts'
 import type { MigrationNotes } from './notes.ts'
@@ -127,4 +130,24 @@ export class Migration {
       await (await this.access.open(source, this.position.partition, 0)).close()
     }
   }
+}
+
+/** Any other codec can change a key itself, so a stored key does not show how it was written. */
+export const canBeMoved = ({ key }: Store): boolean => isPlainJson(key)
+
+/** Yields each key that is stored in a producer's encoding, together with the store's own. */
+export async function* spellingsIn(
+  store: Store,
+  rows: OpenStore,
+): AsyncGenerator<{ readonly stored: string; readonly own: string }> {
+  for await (const { id: own, stored } of allSpellingsIn(store, rows.committed)) {
+    if (rows.get(stored) !== undefined) yield { stored, own }
+  }
+}
+
+/** Whether a move would overwrite another entry. An equal one is left from an interrupted move. */
+export function isTaken(rows: OpenStore, stored: string, own: string): boolean {
+  const [from, to] = [rows.get(stored), rows.get(own)]
+  if (from === undefined || to === undefined) return false
+  return from.value !== to.value || from.timestampMs !== to.timestampMs
 }

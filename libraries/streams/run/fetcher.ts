@@ -59,7 +59,10 @@ export class Fetcher {
       partitionBytes: PARTITION_BYTES,
       lane: 'records',
       onEndOffset: (topic, partition, end) => this.#ends.set(keyOf({ topic, partition }), end),
-      onReset: (reset) => this.#onReset(reset),
+      onReset: (reset) => {
+        const input = this.#inputOf(reset)
+        if (input !== undefined) this.#resets.set(input, reset)
+      },
     })
   }
 
@@ -135,11 +138,6 @@ export class Fetcher {
     const input = this.#run.tasks.partition(place)
     const isSame = input === this.#reading.get(keyOf(place))
     return isSame && !this.leaving.has(keyOf(place)) ? input : undefined
-  }
-
-  #onReset(reset: Truncation): void {
-    const input = this.#inputOf(reset)
-    if (input !== undefined) this.#resets.set(input, reset)
   }
 
   /** Throws UserError if records were deleted before any instance had read them. */

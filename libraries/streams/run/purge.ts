@@ -100,15 +100,12 @@ export class Purge {
       if (offset > 0)
         await deleteBefore(once(remoteRequests(this.#run.cluster)), topic, partition, offset)
     } catch (error) {
-      if (hasCode(error, [TOPIC_AUTHORIZATION_FAILED, POLICY_VIOLATION])) this.#onRejected(topic)
+      if (!hasCode(error, [TOPIC_AUTHORIZATION_FAILED, POLICY_VIOLATION])) return
+      this.#logOnce(
+        `the broker rejected a purge of ${topic}, so the topic keeps growing; grant the ` +
+          "application the Delete ACL, and check that the topic's cleanup.policy includes delete",
+        { event: 'streams.purge_rejected', topic },
+      )
     }
-  }
-
-  #onRejected(topic: string): void {
-    this.#logOnce(
-      `the broker rejected a purge of ${topic}, so the topic keeps growing; grant the ` +
-        "application the Delete ACL, and check that the topic's cleanup.policy includes delete",
-      { event: 'streams.purge_rejected', topic },
-    )
   }
 }

@@ -2,10 +2,16 @@
 import type { Disk } from '../../../base/disk.ts'
 import type { KvStores } from '../../../base/kv.ts'
 import type { Random } from '../../../base/random.ts'
+import type { Cluster } from '../../client/cluster.ts'
 import type { KeepAlive, KeepAliveOptions } from '../../client/keep-alive/keep-alive.ts'
 import type { Log } from '../../client/observe/log.ts'
 import type { Tracer } from '../../client/observe/tracing.ts'
-import type { Run } from './run.ts'
+import type { Definition } from '../graph/definition.ts'
+import type { Checkpoints } from '../release/checkpoints.ts'
+import type { StoredTopology } from '../release/stored-topology.ts'
+import type { Tasks } from '../tasks/task-manager.ts'
+import type { ClusterTopics } from '../topics/cluster-topics.ts'
+import type { AppMetrics } from './metrics.ts'
 
 export interface RunOptions {
   readonly guarantee: 'exactly-once' | 'at-least-once'
@@ -44,4 +50,19 @@ export type Phase =
   | { readonly name: 'closed' }
   | { readonly name: 'failed'; readonly reason: string }
 
-export type RunContext = Omit<Run, 'prepare' | 'start' | 'close' | 'end' | 'finished'>
+export interface RunContext {
+  readonly cluster: Cluster
+  readonly app: Definition
+  readonly options: RunOptions
+  readonly tasks: Tasks
+  readonly topics: ClusterTopics
+  readonly topology: StoredTopology
+  readonly checkpoints: Checkpoints
+  readonly stats: AppMetrics
+  readonly phase: Phase
+  readonly isClosed: boolean
+  /** Retries an operation until it succeeds or the brokers have been unreachable for minutes. */
+  withRetries<T>(attempt: () => Promise<T>): Promise<T>
+  /** Stops the application because of an unrecoverable error. */
+  fail(error: unknown): Promise<void>
+}

@@ -28,7 +28,13 @@ import { ClusterTopics } from '../topics/cluster-topics.ts'
 import { TopicIds } from '../topics/topic-ids.ts'
 import { Assignment } from './assignment.ts'
 import { AppMetrics, familiesOf } from './metrics.ts'
-import { OUTAGE_MS_MAX, type Phase, QUIET_MS, type RunOptions } from './run-context.ts'
+import {
+  OUTAGE_MS_MAX,
+  type Phase,
+  QUIET_MS,
+  type RunContext,
+  type RunOptions,
+} from './run-context.ts'
 
 const RETRY_MS = 10
 const LAST_COMMIT_MS = 5000
@@ -40,7 +46,7 @@ const PARTITIONER_EVERY_MS = 1000
 const REPORTS_EVERY_MS = 200
 const TIMES_EVERY_MS = 1000
 
-export class Run {
+export class Run implements RunContext {
   /** Resolves when the application is closed, and rejects if it stops because of an error. */
   readonly finished: Promise<void>
   readonly cluster: Cluster
@@ -267,7 +273,6 @@ export class Run {
       .then(async () => this.#settle!.reject(await advised))
   }
 
-  /** Stops the application because of an unrecoverable error. */
   async fail(error: unknown): Promise<void> {
     this.#fail(await withExplanation(error, this.cluster, this.app))
   }
@@ -282,7 +287,6 @@ export class Run {
     this.tasks.learnKeys(await committedPositions(this.cluster, this.app))
   }
 
-  /** Retries an operation until it succeeds or the brokers have been unreachable for minutes. */
   async withRetries<T>(attempt: () => Promise<T>): Promise<T> {
     let failingSinceMs: number | undefined
     for (;;) {

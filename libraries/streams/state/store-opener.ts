@@ -75,15 +75,8 @@ export class StoreOpener {
     const changelog = await this.#deps.changelog(source, partition)
     const name = `${source.name}-${partition}`
     const [start, logEnd] = await Promise.all([changelog.start(), changelog.end()])
-    const opening = {
-      name,
-      source,
-      changelog,
-      start,
-      end: end ?? logEnd,
-      logEnd,
-      isWhole: end === undefined,
-    }
+    const isWhole = end === undefined
+    const opening = { name, source, changelog, start, end: end ?? logEnd, logEnd, isWhole }
     // Wait for the store to close if this instance released the partition a moment ago.
     await this.#open.get(name)?.close()
     const store = (await this.#onDisk(opening)) ?? (await this.#inMemory(opening))

@@ -158,18 +158,15 @@ export class StoreCache {
     storeKey: string,
     keyText: string,
   ): Pick<CacheEntry, 'key' | 'value' | 'timestampMs'> | undefined {
-    const cell = this.#cached(storeKey, keyText)
+    const cell =
+      this.#store.kind === 'window'
+        ? this.#windows.get(timeAt(storeKey, 0))?.cells.get(keyText)
+        : this.#others.cells.get(storeKey)
     if (cell !== undefined) return cell.value === undefined ? undefined : cell
     const kept = this.#committed.get(storeKey)
     if (kept === undefined) return undefined
     const key = this.#store.key.decode(bytesOf(keyText))
     return { key, value: decoded(this.#store, kept.value), timestampMs: kept.timestampMs }
-  }
-
-  #cached(storeKey: string, keyText: string): CacheEntry | undefined {
-    return this.#store.kind === 'window'
-      ? this.#windows.get(timeAt(storeKey, 0))?.cells.get(keyText)
-      : this.#others.cells.get(storeKey)
   }
 
   set(cell: CacheEntry, value: unknown, timestampMs: number): void {

@@ -81,8 +81,8 @@ export class KeyCheck {
     let fault = misplacedBy === partitioner ? wrongPartition(partitioner) : undefined
     for (const order of orders) if (!this.#addOrder(order)) fault ??= SECOND_ORDER
     if (fault === undefined || declared !== undefined) return
-    const text = `an earlier key of ${this.topic} ${fault}. ${remedyOf(this.#deps.part, this.#nodes, fault)}`
-    throw conflict(text)
+    const remedy = remedyOf(this.#deps.part, this.#nodes, fault)
+    throw conflict(`an earlier key of ${this.topic} ${fault}. ${remedy}`)
   }
 
   /** Returns the check of an input's current record, which throws MisplacedKey or UserError. */

@@ -8,21 +8,28 @@ import { isGlobal } from '../flow/joins/lookup.ts'
 import { originOf } from '../graph/dataflow.ts'
 import type { Node, Row, TaskContext } from '../graph/graph.ts'
 import { unreadable } from '../record-error.ts'
+import type { CommittedStore } from '../state/committed-store.ts'
+import type { Store } from '../stores/store.ts'
 import { JUMP_MS } from '../time/partition-clock.ts'
 import type { EventMs, Stamp, WallMs } from '../time/stamp.ts'
 import type { FirstBacklog } from './first-backlog.ts'
-import type { Input } from './input.ts'
+import type { Input, InputDeps } from './input.ts'
 import type { History } from './pending-stores.ts'
 import { rowIn } from './rows-ahead.ts'
-import type { Host, OperatorsDeps } from './task-operators.ts'
+import type { Steps } from './steps.ts'
 
 /** Thrown by a lookup that has found no row yet, to undo the record and try it again later. */
 export const ROW_MISSING = Symbol('row missing')
 const WAIT_MS = 1000
 
-interface LookupDeps extends OperatorsDeps, Host, Pick<TaskContext, 'rowOf'> {
+interface LookupDeps extends Pick<InputDeps & TaskContext, 'clock' | 'wallClock' | 'rowOf'> {
+  readonly looksAhead?: boolean
+  readonly inputs: readonly Input[]
+  readonly steps: Steps
   readonly firstBacklog: FirstBacklog
   historyOf(table: Node): History | undefined
+  global(store: Store): CommittedStore
+  fail(error: Error): void
 }
 
 /** See `TaskContext.finder`. */

@@ -170,7 +170,9 @@ export class ClusterTopics implements TopicFacts {
   async #readLimits(): Promise<void> {
     await Promise.all(
       [...this.#maxBytes.keys()].map(async (topic) => {
-        if (await this.#isMissing(topic)) return
+        // Reading a setting would wait for an output topic that only the first write creates.
+        const isKnown = this.#cluster.known(topic) !== undefined
+        if (!isKnown && !(await topicExists(this.#cluster, topic).catch(() => true))) return
         const limit = await topicSetting(this.#cluster, topic, 'max.message.bytes')
         if (limit !== undefined) this.#maxBytes.set(topic, Number(limit))
       }),
@@ -196,12 +198,6 @@ export class ClusterTopics implements TopicFacts {
     }
     const rowLimits = rowTopics.map((topic) => this.#maxBytes.get(topic) ?? Infinity)
     this.#rowBytes = Math.min(...rowLimits)
-  }
-
-  /** Reading a setting would wait for an output topic that only the first write creates. */
-  async #isMissing(topic: string): Promise<boolean> {
-    if (this.#cluster.known(topic) !== undefined) return false
-    return !(await topicExists(this.#cluster, topic).catch(() => true))
   }
 
   async readPartitioners(): Promise<void> {

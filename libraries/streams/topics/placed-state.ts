@@ -18,7 +18,6 @@ import { upstreamOf } from '../graph/dataflow.ts'
 import type { Definition } from '../graph/definition.ts'
 import type { Node, Part } from '../graph/graph.ts'
 import { declaredIn, meetingRepartitioned, partitionBy } from '../graph/partitioners.ts'
-import type { StoredTopology } from '../release/stored-topology.ts'
 import { openChangelog } from '../state/changelog.ts'
 import { CLOCK_KEY, PREFIX, UINT32_BYTES, uint32At } from '../state/layout.ts'
 import { querySourceOf, rewriterOf } from '../stores/foreign-records.ts'
@@ -30,10 +29,17 @@ export const PLACEMENT_NOTE = 'placement '
 /** The limit on the misplaced keys that a scan remembers, in case their tombstones follow. */
 const MISPLACED_KEYS_MAX = 100_000
 
+/** The facts that are stored beside an application's topology. */
+interface StoredNotes {
+  noteOf(key: string): string | undefined
+  note(key: string, value: string): Promise<void>
+  refresh(): Promise<unknown>
+}
+
 export interface PlacementDeps {
   readonly cluster: Cluster
   readonly app: Definition
-  readonly notes: Pick<StoredTopology, 'noteOf' | 'note' | 'refresh'>
+  readonly notes: StoredNotes
   readonly waiter: SchemaWaiter
 }
 

@@ -4,6 +4,7 @@ import { UserError } from '../../../../base/errors.ts'
 import { checkOptionNames } from '../../../../base/option-names.ts'
 import { type Codec, keyCodecOf, storedJson } from '../../../client/topics/codec.ts'
 import { inheritDigits } from '../../../client/topics/decimals.ts'
+import type { Topic } from '../../../client/topics/topic.ts'
 import type { Edge, Node } from '../../graph/graph.ts'
 import { synchronous } from '../../record-error.ts'
 import type { Probe } from '../../stores/row-sample.ts'
@@ -11,7 +12,6 @@ import type { Store } from '../../stores/store.ts'
 import type { Fold } from '../../stores/store-cache.ts'
 import { map, probeOf, source, textOfIdentity } from '../operators.ts'
 import { sourceOf } from '../source-options.ts'
-import type { Wiring } from '../stream.ts'
 import { aggregate, COUNT } from '../tables/table.ts'
 import {
   changeCodec,
@@ -43,6 +43,28 @@ import {
 type AnyCodec = Codec<unknown>
 type KeyOf = (value: unknown, key: unknown) => unknown
 type Combine = (a: unknown, b: unknown, key: unknown) => unknown
+
+/** The parts of the topology builder that these operators use. */
+export interface Wiring {
+  readonly app: string
+  add(node: Node): Node
+  /** Wraps an aggregation function, so that a result that cannot be stored fails its record. */
+  guarded(name: string, fold: Fold, codec: AnyCodec): Fold
+  /** Reserves an operator's name. */
+  claim(name: string): void
+  /** Defines the store of a table, and reserves its name. */
+  store(name: string, key: AnyCodec, value: AnyCodec): Store
+  /** Writes an output to an internal topic, and returns the node that reads that topic. */
+  repartition(from: Edge, topic: Topic<unknown, unknown>): Node
+  /** Whether the records that reach a node have a dead-letter topic. */
+  hasDeadLetter(node: Node): boolean
+  streamFrom(output: Edge): object
+  tableOf(node: Node): object
+  /** Returns the object through which a handler's state is queried. */
+  stateOf(node: Node): object
+  /** Looks up a stream or table that the program has passed. */
+  edgeOf(made: object): Edge
+}
 
 const LATEST: Fold = { init: () => undefined, add: (_, value) => value }
 
