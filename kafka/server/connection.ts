@@ -352,6 +352,11 @@ export class KafkaConnection
       this.client.onRejected('denied', 'the credential was deleted or replaced', { principal })
       this.drain('denied')
     }
+    if (this.#state.phase === 'ending') {
+      // A client that neither reads nor closes would keep its connection and its responses.
+      this.#settle()
+      if (nowMs - this.#activeMs > this.#deps.options.stallMs) this.close('stalled')
+    }
     if (!this.#isResponding) return
     if (this.#responses.holdsChunks || this.#state.unsentBytes > 0) this.#settle()
     const { unsentBytes, waiting } = this.#state

@@ -35,6 +35,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
   let credential: ScramCredential
   let fixture: Fixture
   let client: Client
+  let known: readonly string[]
 
   before(async () => {
     const salted = { salt: randomBytes(24), iterations: 4096 }
@@ -46,10 +47,11 @@ describe('kafka/server/auth/sasl-handshake', () => {
   beforeEach(() => start())
 
   async function start(options: Partial<ServerOptions> = {}): Promise<void> {
+    known = KNOWN
     const users = {
       secret: Buffer.alloc(32, 5),
       credential: (mechanism: string, user: string) =>
-        mechanism === MECHANISM && KNOWN.includes(user) ? credential : undefined,
+        mechanism === MECHANISM && known.includes(user) ? credential : undefined,
       describe: () => ({ errorCode: 0, errorMessage: null, results: [] }),
     }
     const features = () => ({ supported: [], finalizedEpoch: 1, finalized: [] })
@@ -139,6 +141,29 @@ describe('kafka/server/auth/sasl-handshake', () => {
     const { event, closeReason } = fixture.logger.lines.at(-1)!.fields
     assert.deepEqual([event, closeReason], ['connection.closed', 'denied'])
   })
+
+  for (const responses of [0, 2]) {
+    it(`closes a deleted user that stalls with ${responses} unread responses`, async () => {
+      await start({ stallMs: 10_000 })
+      await logIn('alice', 'pw')
+      const { connection } = client
+      connection.isReading = false
+      for (let i = 0; i < responses; i++) {
+        client.send(describeUsers, 0, { users: null })
+        fixture.clock.endTurn()
+      }
+      known = []
+      fixture.clock.advance(8000)
+      assert.deepEqual([connection.isEnded, connection.isDestroyed], [true, false])
+      connection.take(1)
+      fixture.clock.advance(8000)
+      assert.equal(connection.isDestroyed, responses === 0, 'a client that reads gets more time')
+      fixture.clock.advance(8000)
+      assert.ok(connection.isDestroyed)
+      connection.finish()
+      assert.equal(fixture.closedBy('denied'), 1)
+    })
+  }
 
   it('ends a session that re-authenticates with a wrong password or as another user', async () => {
     for (const [user, password] of [
