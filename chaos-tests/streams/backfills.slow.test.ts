@@ -182,3 +182,40 @@ describe('a lookup that misses', () => {
       assert.deepEqual(await site.read('backlog', expected.length), expected)
     }))
 })
+
+describe('a row whose time has not come', () => {
+  const time = (_value: unknown, _key: unknown, one: { timestampMs: number }) => one.timestampMs
+  for (const form of ['through map', 'beside groupBy'] as const) {
+    for (const aheadMs of [5000, 20_000]) {
+      it(`is looked up ${form} only from its time, ${aheadMs} ms later`, () =>
+        Site.play('scheduled', async (site) => {
+          for (const one of ['sales', 'catalog', 'live', 'backlog']) await site.create(one, 1)
+          const programOf = (name: string) => () =>
+            app(name, (t) => {
+              const rows = t.table('rows', numbers('catalog'), { time })
+              if (form === 'beside groupBy') rows.groupBy('all', () => 'all', string).count('n')
+              t.stream(numbers('sales'))
+                .lookup(form === 'through map' ? rows.map('same', Number) : rows, (_, row) => row)
+                .to(numbers(name))
+            })
+          const send = async (name: string, value: number, inMs = 0) => {
+            await write(site, name, ['tea'], value, -inMs / HOUR_MS)
+            await site.runFor(1200)
+          }
+          await site.start('a', programOf('live'))
+          await send('catalog', 100)
+          await send('catalog', 200, aheadMs)
+          await send('sales', 1)
+          await site.runFor(aheadMs)
+          await send('sales', 1)
+          // A host with a fast clock finds the row that it has written.
+          for (const name of ['catalog', 'sales']) await send(name, 300, 600_000)
+          await site.start('b', programOf('backlog'))
+          for (const name of ['live', 'backlog']) {
+            const prices = (await site.read(name, 3)).map(([, price]) => price)
+            assert.deepEqual(prices, [100, 200, 300], name)
+          }
+        }))
+    }
+  }
+})

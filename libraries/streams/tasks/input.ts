@@ -176,8 +176,7 @@ export class Input implements TopicPartition {
 
   /** Returns the next rows of this input's table, or of a `filter` or `map` of it. */
   rowsAheadOf(table: Node): RowsAhead {
-    const known = this.#rowsAhead.get(table)
-    return known ?? this.#rowsAhead.getOrInsert(table, new RowsAhead(table, this.#queue))
+    return this.#rowsAhead.getOrInsertComputed(table, () => new RowsAhead(table, this.#queue))
   }
 
   /** Whether every record that the partition had at the last fetch has been processed. */
@@ -528,9 +527,11 @@ export class Input implements TopicPartition {
     return this.#deps.isClockStopped?.() !== true
   }
 
-  /** Whether a time is clearly ahead of the wall clock. */
-  isFuture(timeMs: number): boolean {
-    return this.#hasWallClock && this.aheadMs(timeMs, JUMP_MS) > 0
+  /** Whether a row would reach lookups before its time, or move the clock as an outlier. */
+  isEarly(ms: number): boolean {
+    const isLookedUp = this.plan.lookups.length > 0
+    if (!isLookedUp && !(this.plan.hasOutliers && ms > this.highestMs)) return false
+    return this.#hasWallClock && this.aheadMs(ms, isLookedUp ? 0 : JUMP_MS) > 0
   }
 
   /**

@@ -50,7 +50,10 @@ export function finderOf(deps: LookupDeps, lookup: Node, waitMs?: number) {
     // The place of a future record is at most the present, but rows can be as far ahead as it.
     const isFuture = timestampMs > ms + JUMP_MS && ms >= clock.nowMs() - JUMP_MS
     const at: Stamp = isFuture ? { ms: Number(timestampMs), tie } : moment
-    const { value } = rowOf(table, key, at)
+    // Rows with a future time have yet to reach the `filter` and `map` of their table.
+    const from = isFuture && origin.source?.time !== undefined ? origin : table
+    const stored = rowOf(from, key, at).value
+    const value = from === table ? stored : rowIn(table, key, () => stored)
     if (value !== undefined) return value
     const fetched = input !== undefined && input !== source ? source?.rowsAheadOf(table) : undefined
     const untilMs = at.ms + (fetched ? WAIT_MS : (waitMs ?? 0))
@@ -100,8 +103,7 @@ function globalRow({ global }: LookupDeps, { store }: Node, key: unknown): Row {
 }
 
 /** Lets the other inputs go ahead of the current record, unless it has already waited this long. */
-function awaitRow({ clock, wallClock, inputs, steps }: LookupDeps, waitMs: number): void {
-  const { input } = steps
+function awaitRow({ clock, wallClock, inputs, steps: { input } }: LookupDeps, waitMs: number) {
   if (input === undefined) return
   const others = inputs.filter((other) => other !== input && !other.isCaughtUp)
   const heldMs = Math.max(

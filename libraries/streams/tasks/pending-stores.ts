@@ -57,7 +57,7 @@ export class Waiting extends PendingStore {
   readonly waitMs = 0
   /** Receives each record when its turn has come. */
   onRecord: (entry: Entry) => void = () => {}
-  /** Whether a stamp comes from an outlier, whose time has not come yet. */
+  /** Whether a record has to wait until the wall clock reaches its stamp. */
   isEarly: (stamp: Stamp) => boolean = () => false
   #first: { readonly storeKey: string; readonly moment: Moment } | undefined
 

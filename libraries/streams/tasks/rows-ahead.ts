@@ -16,8 +16,7 @@ import { QUEUED_BYTES_MAX, type RecordQueue } from './record-queue.ts'
 export function rowIn(table: Node, key: unknown, read: () => unknown): unknown {
   const { derive, inputs } = table
   try {
-    const value = derive ? derive(rowIn(inputs[0]!.node, key, read), key) : read()
-    return value ?? undefined
+    return (derive ? derive(rowIn(inputs[0]!.node, key, read), key) : read()) ?? undefined
   } catch {
     // The row fails in its own turn, and the record that looks for it is not at fault.
     return undefined

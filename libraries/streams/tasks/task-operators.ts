@@ -215,9 +215,7 @@ export class Operators {
     // The output 'results' has the updates that a commit causes.
     const hasOwnTime = isUnordered(from) && port !== 'results'
     const input = lanes.get(plan.stageOf(from).lane)!.inputs.find((one) => one.nodes.includes(from))
-    if (hasOwnTime && input!.plan.hasOutliers) {
-      waiting.isEarly = ({ ms }) => ms > input!.highestMs && input!.isFuture(ms)
-    }
+    if (hasOwnTime) waiting.isEarly = ({ ms }) => input!.isEarly(ms)
     return (key, value, timestampMs) => {
       const moment = steps.moment.continued()
       const stamp = { ms: hasOwnTime ? this.#changeMs : moment.ms, tie: moment.tie }
