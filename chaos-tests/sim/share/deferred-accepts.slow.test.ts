@@ -17,7 +17,7 @@ const numbered = (count: number) => Array.from({ length: count }, (_, at) => `${
 async function startSlowly(all: Operated, options: WorkOptions<string>, laterJobMs = 0) {
   const q = await SimQueue.open(all)
   const jobs = numbered(20)
-  await all.ask(Promise.all(jobs.map((job) => q.add(job, { key: 'one' }))))
+  await all.ask(Promise.all(jobs.map((job) => q.add(job, { key: 'one', id: job }))))
   const seen = { q, jobs, runs: [] as string[], completed: [] as string[], fencedWrites: 0 }
   const gate = Promise.withResolvers<void>()
   const onCompleted = (job: string) => void seen.completed.push(job)
@@ -61,6 +61,14 @@ describe('chaos-tests/sim: deferred accepts', () => {
     assert.deepEqual([runs, completed], [['0'], []])
     await all.runFor(50)
     assert.deepEqual([runs, completed], [['0', '1'], ['0']])
+  })
+
+  scenario('frees the ID of a job once its worker has started the next one', async (all) => {
+    const { q, runs } = await startSlowly(all, {})
+    // The first accept is being written, the later one awaits the next write, and 19 is waiting.
+    const adds = [runs[0]!, runs.at(-2)!, '19'].map((id) => q.add('again', { key: 'one', id }))
+    const duplicates = (await all.ask(Promise.all(adds))).map(({ isDuplicate }) => isDuplicate)
+    assert.deepEqual(duplicates, [false, false, true])
   })
 
   scenario('confirms no accept whose write has failed', async (all) => {

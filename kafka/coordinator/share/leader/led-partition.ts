@@ -378,6 +378,13 @@ export class LedPartition implements Flushable, DataWaiter {
     if (this.#loaded?.tasks.linger.isSet) this.#requireWrite(this.#loaded)
   }
 
+  /** Resolves when the writes of the acknowledgements so far have succeeded or failed. */
+  untilWritten(): Promise<unknown> {
+    const loaded = this.#loaded
+    const replies = loaded?.nextWrite ? this.#requireWrite(loaded) : loaded?.write
+    return new Promise((resolve) => (replies ? replies.push(resolve) : resolve(undefined)))
+  }
+
   onData(): void {
     this.#scanSoon(SCAN_AFTER_MS)
     if (this.replica.leaderEpoch !== this.#leaderEpoch) this.close()
