@@ -42,16 +42,20 @@ describe('chaos-tests/upgrade: queues', () => {
     await using client = await connect({ brokers: group.bootstrap, ...quiet })
     const { admin } = client
     await admin.createTopics(['claimed', 'timed', 'clock'], { partitions: 1, configs: SHORT })
-    for (const acl of [
-      'read write --topic claimed',
-      'write --topic timed',
-      'alter describe --cluster',
-    ]) {
+    const allow = async (acl: string) => {
       const words = `acl allow ${acl} --everybody -b ${group.bootstrap}`.split(' ')
       const { code, output } = await runCommand(words)
       assert.equal(code, 0, output)
     }
+    await allow('read write --topic claimed')
+    await allow('write --topic timed')
+    await allow('alter describe --cluster')
     const [claimed, timed] = [queue('claimed', string, client), queue('timed', string, client)]
+    await assert.rejects(
+      claimed.work({}, () => {}),
+      /the settings of topic claimed cannot be read; grant DescribeConfigs/,
+    )
+    await allow('describe-configs --topic claimed')
     const worker = await claimed.work({}, () => Promise.reject(new Reject('no')))
     await client.send(texts('claimed'), { value: 'failed' })
     await claimed.drained()

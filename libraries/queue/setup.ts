@@ -198,7 +198,10 @@ export async function prepareGroup<T>(cluster: Cluster, asked: Plan<T>, log: Log
     logDifferences(asked, candidate, kept, log)
     return configured
   }
-  const failure = failures.get((plan.isDefault.deadLetter && stored) || deadLetters[0]) as Error
+  // An obstacle that has nothing to do with the name would stop the worker under any name.
+  const isGeneral = (name = '') => !messageOf(failures.get(name)).includes(name)
+  const preferred = (plan.isDefault.deadLetter && stored) || deadLetters.find(isGeneral)
+  const failure = failures.get(preferred ?? deadLetters[0]) as Error
   // The advice for a group that the worker may not configure also makes the topic a queue.
   if (!hasCode(failure.cause, [GROUP_AUTHORIZATION_FAILED])) await expectQueue(cluster, topic)
   throw failure
