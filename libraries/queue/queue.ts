@@ -339,8 +339,8 @@ class TopicQueue<T> implements Queue<T> {
       await worker.close()
       throw explained(error, cluster, this.name, plan.group)
     }
-    // The result of a token function must reach the thread before a handler blocks the event loop.
-    if (this.#access.login?.mechanism === 'OAUTHBEARER') worker.startKeeper()
+    const body = { groupId: plan.group, memberId: worker.memberId }
+    keeper?.set({ kind: 'locks', topic: this.name, body })
     const ended = worker.finished.catch(() => {}).then(() => keeper?.close())
     const close = () => worker.close().then(() => ended)
     const forget = onSignals(close)

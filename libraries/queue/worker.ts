@@ -113,7 +113,6 @@ export class QueueWorker<T> {
   #stuckCount = 0
   #onProgress: (() => void) | undefined
   #closing: Promise<void> | undefined
-  #hasKeeperStarted = false
   #isAbandoned = false
   #failure: { readonly error: unknown } | undefined
   #settle: { resolve: () => void; reject: (error: unknown) => void } | undefined
@@ -132,7 +131,6 @@ export class QueueWorker<T> {
       keeper: deps.keeper,
       capacity: () => this.#capacity,
       onDeliveries: (deliveries) => {
-        this.startKeeper()
         for (const delivery of deliveries) {
           if (this.#isAbandoned) this.#giveBack(delivery.lock)
           else this.#waiting.push(delivery)
@@ -147,16 +145,12 @@ export class QueueWorker<T> {
     })
   }
 
-  start(): Promise<void> {
-    return this.#consumer.start()
+  get memberId(): string {
+    return this.#consumer.memberId
   }
 
-  /** Runs before the first job at the latest. Any earlier, the thread's start would delay it. */
-  startKeeper(): void {
-    if (this.#hasKeeperStarted) return
-    this.#hasKeeperStarted = true
-    const body = { groupId: this.#plan.group, memberId: this.#consumer.memberId }
-    this.#deps.keeper?.set({ kind: 'locks', topic: this.#plan.topic, body })
+  start(): Promise<void> {
+    return this.#consumer.start()
   }
 
   /** Never rejects. The worker closes its client. */
