@@ -218,4 +218,48 @@ describe('a row whose time has not come', () => {
         }))
     }
   }
+
+  const priced = (name: string, isMapped: boolean) => () =>
+    app(name, (t) => {
+      const rows = t.table('rows', numbers('catalog'), { time })
+      t.stream(numbers('sales'))
+        .leftLookup(isMapped ? rows.map('same', Number) : rows, (_, row) => row ?? -1)
+        .to(numbers(name))
+    })
+
+  for (const isMapped of [false, true]) {
+    it(`is found ${isMapped ? 'through map' : 'directly'} by a stream of only future records`, () =>
+      Site.play('first', async (site) => {
+        for (const one of ['sales', 'catalog', 'live', 'backlog']) await site.create(one, 1)
+        await write(site, 'catalog', ['tea'], 100, 1)
+        await write(site, 'catalog', ['cup'], 5, -1 / 6)
+        await site.start('a', priced('live', isMapped))
+        await write(site, 'sales', ['tea', 'cup'], 1, -1 / 6)
+        await site.runFor(2000)
+        await site.start('b', priced('backlog', isMapped))
+        for (const name of ['live', 'backlog']) {
+          const prices = (await site.read(name, 2)).map(([, price]) => price)
+          assert.deepEqual(prices, [100, 5], name)
+        }
+      }))
+  }
+
+  it('outlasts a drain, and the error of the next version tells when to drain again', () =>
+    Site.play('drained', async (site) => {
+      for (const one of ['sales', 'catalog', 'live']) await site.create(one, 1)
+      const drain = async (name: string) => {
+        site.isDraining = true
+        await site.all.ask((await site.start(name, priced('live', true))).finished)
+        site.isDraining = false
+      }
+      await write(site, 'catalog', ['tea'], 200, -20_000 / HOUR_MS)
+      await drain('a')
+      await assert.rejects(site.start('b', priced('live', false)), /time of any future row/)
+      site.running.delete('b')
+      await site.runFor(20_000)
+      await drain('c')
+      await site.start('d', priced('live', false))
+      await write(site, 'sales', ['tea'], 1, 0)
+      assert.deepEqual(await site.read('live', 1), [['tea', 200]])
+    }))
 })

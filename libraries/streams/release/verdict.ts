@@ -202,9 +202,10 @@ function leftovers({ outline, stored, withRecords, withEntries }: Facts, next: T
     const { holdsWork } = stored[name] ?? {}
     if (holdsWork === undefined || !next[name]?.isRemoved) continue
     if (holdsWork.follower !== undefined && next[inputIdOf(holdsWork.follower)]?.isRemoved) continue
+    const step = holdsWork.remedy + (holdsWork.follower ? '' : ', after the time of any future row')
     texts.push(
       `${app} no longer has the store ${name}, whose entries its results depend on. ` +
-        `${holdsWork.remedy}. To discard the entries, run: ${remove(changelogOf(app, name))}`,
+        `${step}. To discard the entries, run: ${remove(changelogOf(app, name))}`,
     )
   }
   return texts.map((text) => ({ text }))

@@ -48,7 +48,8 @@ export function finderOf(deps: LookupDeps, lookup: Node, waitMs?: number) {
     const { ms, tie } = moment
     for (const gap of gaps) if (gap.affects(ms)) deps.fail(gap.error(clock.nowMs()))
     // The place of a future record is at most the present, but rows can be as far ahead as it.
-    const isFuture = timestampMs > ms + JUMP_MS && ms >= clock.nowMs() - JUMP_MS
+    const placeMs = ms + (input?.minWaitMs ?? 0)
+    const isFuture = timestampMs > placeMs + JUMP_MS && placeMs >= clock.nowMs() - JUMP_MS
     const at: Stamp = isFuture ? { ms: Number(timestampMs), tie } : moment
     // Rows with a future time have yet to reach the `filter` and `map` of their table.
     const from = isFuture && origin.source?.time !== undefined ? origin : table
