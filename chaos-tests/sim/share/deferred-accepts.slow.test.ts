@@ -1,7 +1,7 @@
 /** A worker that gets its next jobs while the accepts of its last ones are being stored. */
 import assert from 'node:assert/strict'
 import { delay } from '../../../base/clock.ts'
-import { FENCED_STATE_EPOCH } from '../../../base/wire/errors.ts'
+import { COORDINATOR_NOT_AVAILABLE, FENCED_STATE_EPOCH } from '../../../base/wire/errors.ts'
 import { emptyResult, WRITE } from '../../../kafka/coordinator/share/operations.ts'
 import type { WorkOptions } from '../../../libraries/queue/job.ts'
 import type { Operated } from '../scenarios/operated-cluster.ts'
@@ -18,7 +18,7 @@ async function startSlowly(all: Operated, options: WorkOptions<string>, laterJob
   const q = await SimQueue.open(all)
   const jobs = numbered(20)
   await all.ask(Promise.all(jobs.map((job) => q.add(job, { key: 'one', id: job }))))
-  const seen = { q, jobs, runs: [] as string[], completed: [] as string[], fencedWrites: 0 }
+  const seen = { q, jobs, runs: [] as string[], completed: [] as string[], errors: [] as number[] }
   const gate = Promise.withResolvers<void>()
   const onCompleted = (job: string) => void seen.completed.push(job)
   await q.work({ ...options, onCompleted }, (job) => {
@@ -31,7 +31,7 @@ async function startSlowly(all: Operated, options: WorkOptions<string>, laterJob
   calls.perform = async (operation) => {
     if (operation.kind !== WRITE || operation.groupId !== q.name) return perform(operation)
     await delay(q.client.clock, WRITE_MS)
-    return seen.fencedWrites-- > 0 ? emptyResult(FENCED_STATE_EPOCH) : perform(operation)
+    return seen.errors.length > 0 ? emptyResult(seen.errors.shift()!) : perform(operation)
   }
   gate.resolve()
   await all.runFor(WRITE_MS - 10)
@@ -71,9 +71,22 @@ describe('chaos-tests/sim: deferred accepts', () => {
     assert.deepEqual(duplicates, [false, false, true])
   })
 
+  scenario('frees that ID also if the write has to be repeated', async (all) => {
+    const { q, runs, errors } = await startSlowly(all, {})
+    errors.push(COORDINATOR_NOT_AVAILABLE)
+    const { isDuplicate } = await all.ask(q.add('again', { key: 'one', id: runs[0]! }))
+    assert.equal(isDuplicate, false)
+  })
+
+  scenario('does not count a job once its worker has started the next one', async (all) => {
+    const { q, jobs, runs } = await startSlowly(all, {}, 5000)
+    const { waiting, running } = await q.counts()
+    assert.deepEqual([runs, waiting + running!], [['0', '1'], jobs.length - 1])
+  })
+
   scenario('confirms no accept whose write has failed', async (all) => {
     const seen = await startSlowly(all, {})
-    seen.fencedWrites = 2
+    seen.errors.push(FENCED_STATE_EPOCH, FENCED_STATE_EPOCH)
     await all.runFor(WRITE_MS)
     assert.deepEqual(seen.completed, [])
     await all.runFor(20_000)

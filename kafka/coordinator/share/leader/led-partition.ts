@@ -378,8 +378,8 @@ export class LedPartition implements Flushable, DataWaiter {
     if (this.#loaded?.tasks.linger.isSet) this.#requireWrite(this.#loaded)
   }
 
-  /** Resolves when the writes of the acknowledgements so far have succeeded or failed. */
-  untilWritten(): Promise<unknown> {
+  /** Resolves when the acknowledgements so far are stored, or with the error of their write. */
+  untilWritten(): Promise<Failure | undefined> {
     const loaded = this.#loaded
     const replies = loaded?.nextWrite ? this.#requireWrite(loaded) : loaded?.write
     return new Promise((resolve) => (replies ? replies.push(resolve) : resolve(undefined)))

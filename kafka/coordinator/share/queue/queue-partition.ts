@@ -241,8 +241,9 @@ export class QueuePartition {
     const jobs = this.jobs.holdersOf(operations)
     const ahead = progress ? this.ends.aheadOf(progress, jobs) : []
     if (ahead.length === 0) return progress
-    await Promise.all(ahead.map((led) => led.untilWritten()))
-    return this.#readProgress(true)
+    const failures = await Promise.all(ahead.map((led) => led.untilWritten()))
+    // The accept may still take effect after a failed write, so the client must retry.
+    return failures.some(Boolean) ? undefined : this.#readProgress(true)
   }
 
   /** A later leader looks for steps only if there is a checkpoint. */
