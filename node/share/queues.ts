@@ -416,8 +416,6 @@ export class Queues implements QueuesPort {
   async #count(replica: Partition, jobs: Jobs, groupId: string, asked: QueueJobsRequest) {
     const { clock, states } = this.#deps
     const key = { groupId, topicId: replica.topicId, partition: replica.index }
-    // A handler must not count its worker's earlier jobs, whose accepts may not be stored yet.
-    await this.#deps.led.find(key)?.untilWritten()
     const progress = await Progress.read(states, [key], true)
     if (progress === undefined) return NO_PROGRESS
     const groups = this.#claimantsOf(replica.topic)

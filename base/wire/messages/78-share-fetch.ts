@@ -16,12 +16,7 @@ import {
   uuid,
   type Written,
 } from '../schema.ts'
-import {
-  acknowledgementBatch,
-  cancelledJobs,
-  deferredResults,
-  nodeEndpoint,
-} from './shared-fields.ts'
+import { acknowledgementBatch, cancelledJobs, nodeEndpoint } from './shared-fields.ts'
 
 const request = struct({
   groupId: nullableString({ default: null }),
@@ -47,8 +42,6 @@ const request = struct({
   }),
   /** Odradek's own: asks that the session's locks outlast its connection and the leader. */
   keepsLocks: bool({ tag: 10_000, default: false }),
-  /** Odradek's own: asks for records even before the session's acknowledgements are stored. */
-  mayDefer: bool({ tag: 10_001, default: false }),
 })
 
 const response = struct({
@@ -82,9 +75,6 @@ const response = struct({
   /** Odradek's own: confirms `keepsLocks`, and that the broker knows all the other tags. */
   keepsLocks: bool({ tag: 10_000, default: false }),
   cancelledJobs,
-  deferredResults,
-  /** With `mayDefer`: later responses have the results of this request's acknowledgements. */
-  isDeferred: bool({ tag: 10_003, default: false }),
 })
 
 export type ShareFetchRequest = Infer<typeof request>

@@ -13,12 +13,7 @@ import {
   uuid,
   type Written,
 } from '../schema.ts'
-import {
-  acknowledgementBatch,
-  cancelledJobs,
-  deferredResults,
-  nodeEndpoint,
-} from './shared-fields.ts'
+import { acknowledgementBatch, cancelledJobs, nodeEndpoint } from './shared-fields.ts'
 
 const request = struct({
   groupId: nullableString({ default: null }),
@@ -55,7 +50,6 @@ const response = struct({
   }),
   nodeEndpoints: array(nodeEndpoint),
   cancelledJobs,
-  deferredResults,
 })
 
 export type ShareAcknowledgeRequest = Infer<typeof request>

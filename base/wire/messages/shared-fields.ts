@@ -4,7 +4,6 @@ import {
   bool,
   type Infer,
   int8,
-  int16,
   int32,
   int64,
   nullableString,
@@ -52,11 +51,3 @@ export const cancelledJobs = array(
 )
 
 export type CancelledJobs = Infer<typeof cancelledJobs>
-
-/** Odradek's own: the acknowledgement results that earlier responses have deferred, in order. */
-export const deferredResults = array(
-  { topicId: uuid(), partition: int32(), errorCode: int16() },
-  { tag: 10_002 },
-)
-
-export type DeferredResults = Infer<typeof deferredResults>

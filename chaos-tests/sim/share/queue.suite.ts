@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../../base/security/acls.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { assertCovered, SEED, seeds } from '../../../base/testing/test-run.ts'
+import { SEED, seeds } from '../../../base/testing/test-run.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { INVALID_CONFIG } from '../../../base/wire/errors.ts'
 import { produce } from '../../../base/wire/messages/00-produce.ts'
@@ -21,7 +21,6 @@ import { prepareGroup } from '../../../libraries/queue/setup.ts'
 import type { Operated } from '../scenarios/operated-cluster.ts'
 import { configure, Member, RELEASE } from './member.ts'
 import { playQueues, SimQueue } from './sim-queue.ts'
-import { injectFault } from './simulation.ts'
 
 type Options = Parameters<typeof playQueues>[2]
 
@@ -75,41 +74,6 @@ function failoverTests(): void {
       assert.equal(done.size, 60)
     }
     scenario(`keeps running short jobs if their leader dies, seed ${seed}`, play, { nodes: 3 })
-  }
-
-  for (const seed of seeds(2, 1)) {
-    const play = async (all: Operated) => {
-      const random = new SimRandom(seed)
-      const q = await SimQueue.open(all, 'jobs', 1 + random.below(3))
-      const [added, ran, completed] = [new Set<string>(), new Set<string>(), new Set<string>()]
-      const violations: string[] = []
-      let [aheadMax, isOver] = [0, false]
-      const onCompleted = (job: string) => {
-        if (completed.has(job)) violations.push(`${job} was completed twice`)
-        completed.add(job)
-      }
-      await q.work({ attempts: 25, onCompleted }, (job) => {
-        if (completed.has(job)) violations.push(`${job} ran after its completion`)
-        if (added.size < 100) aheadMax = Math.max(aheadMax, ran.size - completed.size)
-        ran.add(job)
-      })
-      const add = async () => {
-        for (let round = 0; !isOver; await q.client.pause(400)) {
-          const jobs = times(12, (at) => `${round}-${at}`)
-          round++
-          await Promise.allSettled(jobs.map((job) => q.add(job).then(() => added.add(job))))
-        }
-      }
-      const adding = add()
-      await all.runFor(2000)
-      for (let faults = 0; faults < 3; faults++) await injectFault(all, random)
-      isOver = true
-      await all.ask(adding)
-      await q.drained()
-      assert.deepEqual([violations, [...added.difference(ran)]], [[], []])
-      assertCovered(aheadMax > 0, 'a job starts before the last one is confirmed')
-    }
-    scenario(`never runs a confirmed job again through faults, seed ${seed}`, play, { nodes: 3 })
   }
 }
 

@@ -16,7 +16,7 @@ import {
 } from '../../../base/wire/errors.ts'
 import { shareFetch } from '../../../base/wire/messages/78-share-fetch.ts'
 import { shareAcknowledge } from '../../../base/wire/messages/79-share-acknowledge.ts'
-import type { CancelledJobs, DeferredResults } from '../../../base/wire/messages/shared-fields.ts'
+import type { CancelledJobs } from '../../../base/wire/messages/shared-fields.ts'
 import type { Infer } from '../../../base/wire/schema.ts'
 import type { Cluster } from '../cluster.ts'
 import type { BrokerConnection } from '../connection.ts'
@@ -52,8 +52,6 @@ interface Partition extends SharePartitionId {
   readonly locks: PartitionLocks
   /** The acknowledgements of the request in flight. */
   sent: readonly Acknowledgement[]
-  /** The acknowledgements of earlier requests whose results the broker has deferred, in order. */
-  readonly deferred: (readonly Acknowledgement[])[]
   isWanted: boolean
   /** True if the node was the partition's leader at the last lookup. */
   isLed: boolean
@@ -74,8 +72,6 @@ const FETCH_BYTES = 4 * 1024 * 1024
 const FIRST_CHECK_MS = 1000
 /** Only a response can name a cancelled job, so a member that holds locks asks this often. */
 const CANCEL_CHECK_MS = 400
-/** A leader that fails can lose this many accepts of a session whose next records it has sent. */
-const DEFERRED_MAX = 8
 const DELETED = [UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION]
 const MOVED = [NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH]
 /** After these errors, a broker that keeps locks can still take the acknowledgements. */
@@ -93,8 +89,6 @@ export class ShareSession {
   #keepsLocks = false
   #throttledUntilMs = 0
   #answeredAtMs = 0
-  /** The number of acknowledgements in the partitions' `deferred`. */
-  #deferredCount = 0
 
   constructor(cluster: Cluster, options: SessionOptions) {
     this.#cluster = cluster
@@ -120,7 +114,6 @@ export class ShareSession {
 
   /** True if `acknowledge` should be called even without acknowledgements. */
   get isCheckDue(): boolean {
-    if (this.#deferredCount > 0) return true
     const isOpen = this.#keepsLocks && this.#epoch !== OPENING
     const quietMs = this.#cluster.clock.monotonicMs() - this.#answeredAtMs
     return isOpen && quietMs >= CANCEL_CHECK_MS && this.holdsRecords
@@ -192,7 +185,6 @@ export class ShareSession {
         shareAcquireMode: RECORD_LIMIT,
         isRenewAck: false,
         keepsLocks: true,
-        mayDefer: this.#mayDefer(listed),
         topics: byTopic(listed, acknowledged),
         forgottenTopicsData: byTopic(forgotten, ({ partition }) => partition),
       }
@@ -200,8 +192,6 @@ export class ShareSession {
       const response = await this.#watch(connection, asked, wanted, maxWaitMs)
       this.#lockMs = response.acquisitionLockTimeoutMs || this.#lockMs
       this.#keepsLocks = response.keepsLocks
-      this.#onDeferred(response.deferredResults, result)
-      for (const one of response.isDeferred ? listed : []) this.#defer(one)
       for (const [partition, answer] of this.#paired(response.responses)) {
         this.#settle(partition, answer.acknowledgeErrorCode, sentAtMs, result)
         const isDisowned = partition.locks.disownments !== disownments.get(partition)
@@ -212,35 +202,11 @@ export class ShareSession {
     })
   }
 
-  /** Only an accepted record cannot be delivered again while its result is outstanding. */
-  #mayDefer(listed: readonly Partition[]): boolean {
-    const count = listed.reduce((sum, { sent }) => sum + sent.length, this.#deferredCount)
-    const isFew = this.#keepsLocks && count > 0 && count <= DEFERRED_MAX
-    return isFew && listed.every(({ sent }) => sent.every(({ type }) => type === 'accept'))
-  }
-
-  #defer(partition: Partition): void {
-    if (partition.sent.length === 0) return
-    this.#deferredCount += partition.sent.length
-    partition.deferred.push(partition.sent)
-    partition.sent = []
-  }
-
-  #onDeferred(results: DeferredResults, result: SessionResult): void {
-    for (const { topicId, partition: index, errorCode } of results) {
-      const partition = this.#partitions.get(`${topicId}/${index}`)
-      const sent = partition?.deferred.shift()
-      if (sent === undefined) continue
-      this.#deferredCount -= sent.length
-      this.#apply(partition!, sent, errorCode, 0, result)
-    }
-  }
-
   /** Sends the acknowledgements without fetching. Never rejects. */
   acknowledge(): Promise<SessionResult> {
     return this.#exchange(async (connection, result) => {
       // Only a fetch without acknowledgements can open a session.
-      if (this.#epoch === OPENING) await this.#fetchNothing(connection, [], result)
+      if (this.#epoch === OPENING) await this.#fetchNothing(connection, [])
       for (const one of this.#owned().filter(hasAcknowledgements))
         one.sent = one.locks.take(this.#keepsLocks)
       const named = this.#owned().filter(({ sent }) => sent.length > 0)
@@ -251,7 +217,6 @@ export class ShareSession {
       const asked = connection.request(shareAcknowledge, body, this.#timeoutMs)
       const response = await this.#watch(connection, asked, named.length ? named : this.#owned(), 0)
       if (isRenewAck) this.#lockMs = response.acquisitionLockTimeoutMs || this.#lockMs
-      this.#onDeferred(response.deferredResults, result)
       for (const [partition, { errorCode }] of this.#paired(response.responses)) {
         this.#settle(partition, errorCode, sentAtMs, result)
       }
@@ -268,19 +233,18 @@ export class ShareSession {
 
   /** Removes a partition from the broker's session until the next fetch. Never rejects. */
   forget(index: number): Promise<SessionResult> {
-    return this.#exchange(async (connection, result) => {
+    return this.#exchange(async (connection) => {
       const forgotten = [...this.#partitions.values()].filter(
         ({ partition }) => partition === index,
       )
       for (const one of forgotten) one.isInSession = false
-      await this.#fetchNothing(connection, forgotten, result)
+      await this.#fetchNothing(connection, forgotten)
     })
   }
 
   async #fetchNothing(
     connection: BrokerConnection,
     forgotten: readonly Partition[],
-    result: SessionResult,
   ): Promise<void> {
     const forgottenTopicsData = byTopic(forgotten, ({ partition }) => partition)
     const body = {
@@ -291,9 +255,7 @@ export class ShareSession {
       forgottenTopicsData,
     }
     const asked = connection.request(shareFetch, body, this.#timeoutMs)
-    const response = await this.#watch(connection, asked, this.#owned(), 0)
-    this.#keepsLocks = response.keepsLocks
-    this.#onDeferred(response.deferredResults, result)
+    this.#keepsLocks = (await this.#watch(connection, asked, this.#owned(), 0)).keepsLocks
   }
 
   /** Closes the session, which releases the records that it still holds. Never rejects. */
@@ -315,11 +277,10 @@ export class ShareSession {
     this.#connection = undefined
     this.#epoch = OPENING
     this.#throttledUntilMs = 0
-    this.#deferredCount = 0
     for (const partition of this.#partitions.values()) {
-      const sent = partition.sent.concat(...partition.deferred.splice(0))
       partition.isInSession = false
-      if (this.#owns(partition) || sent.length > 0) partition.locks.interrupt(sent)
+      if (this.#owns(partition) || partition.sent.length > 0)
+        partition.locks.interrupt(partition.sent)
       partition.sent = []
     }
   }
@@ -341,9 +302,9 @@ export class ShareSession {
     for (const [key, partition] of this.#partitions) {
       // Acknowledgements that the response does not mention are unconfirmed.
       this.#settle(partition, UNKNOWN_SERVER_ERROR, 0, result)
-      const { isWanted, isInSession, locks, deferred } = partition
+      const { isWanted, isInSession, locks } = partition
       const isNeeded = isWanted || isInSession || (this.#owns(partition) && !locks.isEmpty)
-      if (!isNeeded && deferred.length === 0) this.#partitions.delete(key)
+      if (!isNeeded) this.#partitions.delete(key)
     }
     return result
   }
@@ -400,20 +361,9 @@ export class ShareSession {
   }
 
   #settle(partition: Partition, code: number, sentAtMs: number, result: SessionResult): void {
-    const { sent } = partition
+    const { sent, locks } = partition
     if (sent.length === 0) return
     partition.sent = []
-    this.#apply(partition, sent, code, sentAtMs, result)
-  }
-
-  #apply(
-    partition: Partition,
-    sent: readonly Acknowledgement[],
-    code: number,
-    sentAtMs: number,
-    result: SessionResult,
-  ): void {
-    const { locks } = partition
     if (UNDECIDED.includes(code) && sent.some(({ lock }) => lock?.isKept)) locks.interrupt(sent)
     else locks.settle(sent, code, { sinceMs: sentAtMs, durationMs: this.#lockMs })
     if (code !== 0 && code !== INVALID_RECORD_STATE) this.#onError(partition, code, result)
@@ -459,7 +409,6 @@ export class ShareSession {
         partition: place.partition,
         locks,
         sent: [],
-        deferred: [],
         isWanted: false,
         isLed: false,
         isInSession: false,

@@ -107,7 +107,7 @@ interface Loaded {
   readonly state: SharePartition
   readonly stateEpoch: number
   readonly tasks: Record<
-    'minorWrite' | 'linger' | 'deadline' | 'idle' | 'scan' | 'deadLetterPause',
+    'minorWrite' | 'deadline' | 'idle' | 'scan' | 'deadLetterPause',
     ScheduledTask
   >
   /** The time for which the task `deadline` is set. */
@@ -115,8 +115,6 @@ interface Loaded {
   /** The acknowledgements of the write in flight, and those of the next one if it is required. */
   write: Reply[] | undefined
   nextWrite: Reply[] | undefined
-  /** When the last write began. */
-  writtenAtMs: number
   isDeadLettering: boolean
 }
 
@@ -127,8 +125,6 @@ const DEAD_LETTER_RETRY_MAX_MS = 5000
 const IDLE_MS = 5000
 /** Minor changes are stored after this time, unless another write has carried them. */
 const MINOR_WRITE_MS = 25
-/** Acknowledgements that no request waits for are written this long after the last write. */
-const LINGER_MS = 25
 /** The keys of new records are read after this time, unless a fetch has needed them. */
 const SCAN_AFTER_MS = 20
 
@@ -331,58 +327,26 @@ export class LedPartition implements Flushable, DataWaiter {
   }
 
   /** Calls `reply`, possibly synchronously, once the acknowledgements are replicated or fail. */
-  acknowledge(
-    member: Member,
-    all: readonly Acknowledgement[],
-    reply: Reply,
-    mayLinger = false,
-  ): void {
+  acknowledge(member: Member, all: readonly Acknowledgement[], reply: Reply): void {
     if (member.keepsLocks) this.load()
     const phase = this.#phase
     // An unused state is unloaded again, so a retry might never find it loaded.
     if (member.keepsLocks && phase.name === 'loading') phase.waiting.push([member, all, reply])
-    else if ('state' in phase) this.#decide(phase, member, all, reply, mayLinger)
+    else if ('state' in phase) this.#decide(phase, member, all, reply)
     else reply(member.keepsLocks ? LOADING : LOCKS_LOST)
   }
 
-  #decide(
-    loaded: Loaded,
-    member: Member,
-    all: readonly Acknowledgement[],
-    reply: Reply,
-    mayLinger: boolean,
-  ): void {
+  #decide(loaded: Loaded, member: Member, all: readonly Acknowledgement[], reply: Reply): void {
     const failure = loaded.state.acknowledge(member.memberId, all)
     this.#arm(loaded)
     if (failure !== undefined || all.every(({ type }) => type === 'renew')) {
       reply(failure)
       return
     }
-    const lingerMs = mayLinger ? this.#lingerMs(loaded) : 0
     const replies = this.#requireWrite(loaded)
-    if (lingerMs > 0) this.#deps.timers.set(loaded.tasks.linger, lingerMs)
     // Mutation test: share-accept-before-write
     replies.push(reply)
     this.#wake()
-  }
-
-  /** A write that is required already must not wait, and neither must the next job of a key. */
-  #lingerMs({ nextWrite, tasks, writtenAtMs }: Loaded): number {
-    const { keyConcurrency, keyRateLimit } = this.#settings()
-    if (keyConcurrency + keyRateLimit > 0 || (nextWrite && !tasks.linger.isSet)) return 0
-    return writtenAtMs + LINGER_MS - this.#deps.clock.monotonicMs()
-  }
-
-  /** Called when a request starts to wait for acknowledgements that may be lingering. */
-  endLinger(): void {
-    if (this.#loaded?.tasks.linger.isSet) this.#requireWrite(this.#loaded)
-  }
-
-  /** Resolves when the acknowledgements so far are stored, or with the error of their write. */
-  untilWritten(): Promise<Failure | undefined> {
-    const loaded = this.#loaded
-    const replies = loaded?.nextWrite ? this.#requireWrite(loaded) : loaded?.write
-    return new Promise((resolve) => (replies ? replies.push(resolve) : resolve(undefined)))
   }
 
   onData(): void {
@@ -399,7 +363,7 @@ export class LedPartition implements Flushable, DataWaiter {
       this.#notifySessions()
     }
     const loaded = this.#loaded
-    if (loaded?.write !== undefined || loaded?.tasks.linger.isSet || this.isClosed) return
+    if (loaded?.write !== undefined || this.isClosed) return
     if (loaded?.state.hasChanges || loaded?.nextWrite !== undefined) void this.#write(loaded)
     else if (this.#sessions.size === 0 && this.#phase.name !== 'loading') {
       const isLeading = this.replica.reads.checkReader(-1) === NONE
@@ -417,7 +381,6 @@ export class LedPartition implements Flushable, DataWaiter {
     const { states, timers } = this.#deps
     const [phase, loaded] = [this.#phase, this.#loaded]
     this.#phase = { name: 'closed' }
-    if (loaded?.tasks.linger.isSet && loaded.write === undefined) void this.#write(loaded)
     // This write is fenced if the next leader has already loaded the state.
     if (loaded?.state.hasMinorChanges && this.#cancellations?.unreplicated === undefined) {
       void states.perform(this.#changesOf(loaded))
@@ -447,7 +410,6 @@ export class LedPartition implements Flushable, DataWaiter {
 
   #requireWrite(loaded: Loaded): Reply[] {
     loaded.nextWrite ??= []
-    this.#deps.timers.cancel(loaded.tasks.linger)
     this.#deps.turn.stores(this)
     return loaded.nextWrite
   }
@@ -501,7 +463,6 @@ export class LedPartition implements Flushable, DataWaiter {
         minorWrite: new ScheduledTask(
           () => loaded.state.hasMinorChanges && this.#requireWrite(loaded),
         ),
-        linger: new ScheduledTask(() => this.#requireWrite(loaded)),
         deadline: new ScheduledTask(() => {
           loaded.armedForMs = Number.POSITIVE_INFINITY
           loaded.state.expire()
@@ -524,7 +485,6 @@ export class LedPartition implements Flushable, DataWaiter {
       armedForMs: Number.POSITIVE_INFINITY,
       write: undefined,
       nextWrite: undefined,
-      writtenAtMs: Number.NEGATIVE_INFINITY,
       isDeadLettering: false,
     }
     this.#phase = loaded
@@ -545,7 +505,6 @@ export class LedPartition implements Flushable, DataWaiter {
     const write = this.#changesOf(loaded)
     this.#deps.timers.cancel(loaded.tasks.minorWrite)
     loaded.write = replies
-    loaded.writtenAtMs = this.#deps.clock.monotonicMs()
     loaded.nextWrite = undefined
     let endsDoubt = loaded.name === 'in-doubt'
     const unreplicated = this.#cancellations?.unreplicated

@@ -15,8 +15,6 @@ export interface FetchOptions
   readonly isStrict: boolean
   /** If true, the request waits only for reads from disk, because its response has other news. */
   readonly isHurried: boolean
-  /** The request becomes hurried when this resolves. */
-  readonly news: Promise<unknown> | undefined
   mayRead(topicId: string): boolean
 }
 
@@ -31,7 +29,6 @@ export class PendingFetch implements DelayedFetch {
   readonly #watched = new Map<SessionPartition, LedPartition>()
   readonly #timeout = new ScheduledTask(() => this.#expire())
   #minBytes: number
-  #isHurried: boolean
   #hasNewError = false
 
   constructor(
@@ -45,7 +42,6 @@ export class PendingFetch implements DelayedFetch {
     this.#timers = timers
     this.#resolve = resolve
     this.#minBytes = options.minBytes
-    this.#isHurried = options.isHurried
     this.#budget = {
       memberId: session.memberId,
       isStrict: options.isStrict,
@@ -66,16 +62,7 @@ export class PendingFetch implements DelayedFetch {
     else {
       session.delayed = this
       this.#timers.set(this.#timeout, this.#options.maxWaitMs)
-      void this.#options.news?.then(() => this.#hurry())
     }
-  }
-
-  /** The write that has ended may have let the next record of a key have its turn. */
-  #hurry(): void {
-    if (this.#session.delayed !== this) return
-    this.#isHurried = true
-    this.#acquire(this.#watched.keys())
-    if (this.#isComplete()) this.finish()
   }
 
   onRecords(entry: SessionPartition): void {
@@ -118,7 +105,7 @@ export class PendingFetch implements DelayedFetch {
 
   #isComplete(): boolean {
     if (!this.#budget.isUnused || this.#hasNewError) return true
-    return this.#isHurried && !this.#watched.values().some((one) => one.isReading)
+    return this.#options.isHurried && !this.#watched.values().some((one) => one.isReading)
   }
 
   #expire(): void {

@@ -32,14 +32,6 @@ export interface DelayedFetch {
   finish(): void
 }
 
-/** The write of one request's acknowledgements in one partition. */
-export interface StateWrite extends Omit<ShareKey, 'groupId'> {
-  readonly led: LedPartition | undefined
-  readonly ended: Promise<void>
-  /** Undefined until the write has ended. */
-  errorCode: number | undefined
-}
-
 export class ShareSession implements RecordWaiter {
   readonly groupId: string
   readonly memberId: string
@@ -52,8 +44,6 @@ export class ShareSession implements RecordWaiter {
   isClosed = false
   keepsLocks = false
   delayed: DelayedFetch | undefined
-  /** The writes whose results a later response must report, oldest first. */
-  deferred: StateWrite[] = []
   #sweepAtMs = 0
   #topicIds: readonly string[] | undefined
   readonly #led: LedPartitions
@@ -109,7 +99,6 @@ export class ShareSession implements RecordWaiter {
   /** Starts over with no partitions to fetch. The member keeps its locks. */
   restart(): void {
     this.epoch = 0
-    this.deferred = []
     for (const partition of this.partitions.values()) this.forget(partition.key)
   }
 

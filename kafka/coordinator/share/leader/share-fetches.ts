@@ -2,9 +2,7 @@
  * Serves ShareFetch and ShareAcknowledge on a partition leader, and keeps the share sessions.
  *
  * A request's acknowledgements are replicated before it acquires records. It then does not wait for
- * new records, so that the client learns the result of its acknowledgements without delay. A fetch
- * with `mayDefer` acquires records meanwhile, and leaves that result to a later response if it gets
- * any (decision 83).
+ * new records, so that the client learns the result of its acknowledgements without delay.
  */
 
 import {
@@ -24,10 +22,7 @@ import type {
   ShareAcknowledgeRequest,
   ShareAcknowledgeResponse,
 } from '../../../../base/wire/messages/79-share-acknowledge.ts'
-import type {
-  CancelledJobs,
-  DeferredResults,
-} from '../../../../base/wire/messages/shared-fields.ts'
+import type { CancelledJobs } from '../../../../base/wire/messages/shared-fields.ts'
 import type { RequestContext } from '../../../api/request-context.ts'
 import type { Failure } from '../../../api/spec.ts'
 import type { Member, ShareFetchesPort, ShareReader } from '../../../share-ports.ts'
@@ -36,9 +31,9 @@ import { ScheduledTask } from '../../timers.ts'
 import { sizeOf } from '../state-batches.ts'
 import { parseAcknowledgements } from './acknowledgements.ts'
 import { LedPartitions, type LedPartitionsDeps } from './led-partitions.ts'
-import { type Fetched, type FetchOptions, PendingFetch } from './pending-fetch.ts'
+import { type Fetched, PendingFetch } from './pending-fetch.ts'
 import { PartitionResults } from './responses.ts'
-import { ShareSession, type StateWrite } from './session.ts'
+import { ShareSession } from './session.ts'
 
 export interface ShareFetchesDeps extends LedPartitionsDeps {
   /** `group.share.max.share.sessions` */
@@ -57,7 +52,6 @@ const RECORD_LIMIT_MODE = 1
 const RESPONSE_BYTES_MAX = 4 * 1024 * 1024
 /** A session remembers partitions that this node does not know yet, but only this many. */
 const UNKNOWN_PARTITIONS_MAX = 1000
-const DEFERRED_WRITES_MAX = 64
 const LIMIT_DELAY_MAX_MS = 1000
 /** The heap size of a partition in a session. */
 const SESSION_PARTITION_BYTES = 300
@@ -101,24 +95,19 @@ export class ShareFetches implements ShareFetchesPort {
     }
     session.keepsLocks ||= request.keepsLocks
     const results = new PartitionResults(this.#deps.data, context.listener)
+    const writes = this.#acknowledge(session, request, reader, results)
     const isClosing = request.shareSessionEpoch === CLOSE_EPOCH
-    const mayDefer = request.mayDefer && !isClosing && session.deferred.length < DEFERRED_WRITES_MAX
-    const writes = this.#acknowledge(session, request, reader, results, mayDefer)
     if (isClosing) this.#end(session, true)
     else if (!this.#updatePartitions(session, request, results)) {
       this.#end(session, true)
       const message = `The session has more than ${UNKNOWN_PARTITIONS_MAX} unknown partitions.`
       return { errorCode: INVALID_REQUEST, message }
     }
-    const { epoch, deferred } = session
-    const ended = untilEnded([...deferred, ...writes])
-    if (ended !== undefined && !mayDefer) await ended
+    const { epoch } = session
+    if (writes.length > 0) await Promise.all(writes)
     const isCurrent = !session.isClosed && session.epoch === epoch
     if (isCurrent && !request.isRenewAck && request.maxRecords > 0) {
-      const haste = mayDefer
-        ? { isHurried: false, news: ended }
-        : { isHurried: ended !== undefined, news: undefined }
-      const fetched = await this.#acquire(session, request, reader, haste)
+      const fetched = await this.#acquire(session, request, reader, writes.length > 0)
       for (const [{ key, led }, result] of fetched) {
         if (typeof result === 'number') results.of(key).fetchError = result
         else {
@@ -131,11 +120,7 @@ export class ShareFetches implements ShareFetchesPort {
     }
     const { keepsLocks } = session
     const response = results.toFetchResponse(this.#lockDurationMs(session))
-    const deferredResults = takeEnded(deferred)
-    const isDeferred = writes.some(({ errorCode }) => errorCode === undefined)
-    if (isDeferred) deferred.push(...writes)
-    const cancelledJobs = this.#cancelledOf(session)
-    return { ...response, keepsLocks, cancelledJobs, deferredResults, isDeferred }
+    return { ...response, keepsLocks, cancelledJobs: this.#cancelledOf(session) }
   }
 
   #cancelledOf(session: ShareSession): CancelledJobs {
@@ -187,11 +172,9 @@ export class ShareFetches implements ShareFetchesPort {
     const writes = this.#acknowledge(session, request, reader, results)
     const lockDurationMs = this.#lockDurationMs(session)
     if (request.shareSessionEpoch === CLOSE_EPOCH) this.#end(session, true)
-    const { deferred } = session
-    await untilEnded([...deferred, ...writes])
+    await Promise.all(writes)
     const response = results.toAcknowledgeResponse(lockDurationMs)
-    const deferredResults = takeEnded(deferred)
-    return { ...response, cancelledJobs: this.#cancelledOf(session), deferredResults }
+    return { ...response, cancelledJobs: this.#cancelledOf(session) }
   }
 
   /** Returns an error message if no session may be opened. */
@@ -236,16 +219,14 @@ export class ShareFetches implements ShareFetchesPort {
     session.close(isOrderly)
   }
 
-  /** Returns one write for each partition with acknowledgements. Only deferred writes linger. */
+  /** Returns one promise for each partition with acknowledgements. */
   #acknowledge(
     session: ShareSession,
     { topics, isRenewAck }: SessionRequest,
     reader: ShareReader,
     results: PartitionResults,
-    mayDefer = false,
-  ): StateWrite[] {
-    if (!mayDefer) for (const { led } of session.deferred) led?.endLinger()
-    const writes: StateWrite[] = []
+  ): Promise<void>[] {
+    const writes: Promise<void>[] = []
     for (const { topicId, partitions } of topics) {
       for (const { partitionIndex: partition, acknowledgementBatches: batches } of partitions) {
         if (batches.length === 0) continue
@@ -253,24 +234,17 @@ export class ShareFetches implements ShareFetchesPort {
         const entry = session.add({ topicId, partition })
         const parsed = parseAcknowledgements(batches, isRenewAck)
         const led = reader.mayRead(topicId) ? session.open(entry) : TOPIC_AUTHORIZATION_FAILED
-        const reply = new Promise<Failure | undefined>((resolve) => {
+        const write = new Promise<Failure | undefined>((resolve) => {
           if (typeof led === 'number') resolve({ errorCode: led, message: errorName(led) })
-          else if (Array.isArray(parsed)) led.acknowledge(session, parsed, resolve, mayDefer)
+          else if (Array.isArray(parsed)) led.acknowledge(session, parsed, resolve)
           else resolve(parsed)
         })
         if (!entry.isFetched) session.forget(entry.key)
-        const ended = reply.then((failure) => {
-          result.acknowledgeFailure ??= failure
-          write.errorCode = failure?.errorCode ?? NONE
-        })
-        const write: StateWrite = {
-          topicId,
-          partition,
-          led: typeof led === 'number' ? undefined : led,
-          ended,
-          errorCode: undefined,
-        }
-        writes.push(write)
+        writes.push(
+          write.then((failure) => {
+            result.acknowledgeFailure ??= failure
+          }),
+        )
       }
     }
     return writes
@@ -305,7 +279,7 @@ export class ShareFetches implements ShareFetchesPort {
     session: ShareSession,
     { maxWaitMs, minBytes, maxBytes, maxRecords, shareAcquireMode }: ShareFetchRequest,
     { mayRead, bytesMax }: ShareReader,
-    { isHurried, news }: Pick<FetchOptions, 'isHurried' | 'news'>,
+    isHurried: boolean,
   ): Promise<Fetched> {
     const options = {
       maxWaitMs,
@@ -315,7 +289,6 @@ export class ShareFetches implements ShareFetchesPort {
       maxRecords: maxBytes > 0 ? maxRecords : 0,
       isStrict: shareAcquireMode === RECORD_LIMIT_MODE,
       isHurried,
-      news,
       mayRead,
     }
     const { timers } = this.partitions
@@ -328,19 +301,6 @@ export class ShareFetches implements ShareFetchesPort {
     const delayMs = Math.min(Math.max(0, waitMs), LIMIT_DELAY_MAX_MS)
     return new Promise((resolve) => this.partitions.timers.set(new ScheduledTask(resolve), delayMs))
   }
-}
-
-/** Returns undefined if there are no writes. */
-function untilEnded(writes: readonly StateWrite[]): Promise<unknown> | undefined {
-  return writes.length === 0 ? undefined : Promise.all(writes.map(({ ended }) => ended))
-}
-
-/** Removes the writes that have ended and follow none that has not, and returns their results. */
-function takeEnded(deferred: StateWrite[]): DeferredResults {
-  const count = deferred.findIndex(({ errorCode }) => errorCode === undefined)
-  return deferred
-    .splice(0, count < 0 ? deferred.length : count)
-    .map(({ topicId, partition, errorCode }) => ({ topicId, partition, errorCode: errorCode! }))
 }
 
 function sessionName({ groupId, memberId }: Member): string {

@@ -160,13 +160,6 @@ export class Jobs {
     return job?.isDelayed === false && job.endOffset < 0
   }
 
-  /** Returns the queued jobs without an outcome whose IDs the operations want to use. */
-  holdersOf(operations: readonly JobOperation[]): IndexedJob[] {
-    return operations
-      .filter((one) => LOOKUPS.includes(one.kind) && this.needsProgress(one))
-      .map(({ id }) => this.index.get(id)!)
-  }
-
   decide(operation: JobOperation, situation: Situation): Decided {
     const { kind, id } = operation
     if (id === '' || id.length > ID_LENGTH_MAX) {

@@ -97,17 +97,6 @@ export class PartitionEnds implements OutcomeSource {
     return results
   }
 
-  /** Returns the share-partitions that have finished one of the jobs, but not in `progress`. */
-  aheadOf(progress: Progress, jobs: readonly IndexedJob[]): LedPartition[] {
-    const shares = this.#deps.shares()
-    return progress.ofEach.flatMap((stored) => {
-      const led = shares.get(stored.groupIds[0]!)
-      const isAhead = ({ offset, keyId }: IndexedJob) =>
-        led?.state?.stateOf(offset, keyId) === 'finished' && !stored.isFinished(offset, keyId)
-      return jobs.some(isAhead) ? [led!] : []
-    })
-  }
-
   /** A job is running if any group runs it, and finished if all have finished it. */
   stateOf({ offset, keyId }: IndexedJob, progress: Progress | undefined) {
     const shares = this.#deps.shares()

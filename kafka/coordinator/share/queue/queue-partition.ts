@@ -221,7 +221,7 @@ export class QueuePartition {
       await this.ends.mark()
     }
     const isRead = operations.some(needsProgress)
-    const progress = isRead ? await this.#progressFor(operations) : undefined
+    const progress = isRead ? await this.#readProgress(true) : undefined
     if (isRead && progress === undefined) return NO_PROGRESS
     // A delayed job may have been queued meanwhile.
     if (!(isRead && this.ends.isMarked) && operations.some(needsMark)) return NO_PROGRESS
@@ -233,17 +233,6 @@ export class QueuePartition {
     if (!Array.isArray(results)) return results
     const errorCode = await this.#log.replicated
     return errorCode === NONE ? results : { errorCode, message: errorName(errorCode) }
-  }
-
-  /** A worker starts its next job before its accept is stored, and may then add that ID again. */
-  async #progressFor(operations: readonly JobOperation[]): Promise<Progress | undefined> {
-    const progress = await this.#readProgress(true)
-    const jobs = this.jobs.holdersOf(operations)
-    const ahead = progress ? this.ends.aheadOf(progress, jobs) : []
-    if (ahead.length === 0) return progress
-    const failures = await Promise.all(ahead.map((led) => led.untilWritten()))
-    // The accept may still take effect after a failed write, so the client must retry.
-    return failures.some(Boolean) ? undefined : this.#readProgress(true)
   }
 
   /** A later leader looks for steps only if there is a checkpoint. */
