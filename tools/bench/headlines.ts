@@ -29,8 +29,6 @@ const ROWS: readonly Row[] = [
     '1000/s: p99 ms',
   ],
   ['100 partitions at 6,000 records/s: p99 latency in ms', 'delivery-pipeline', '6000/s: p99 ms'],
-  ['A service at 1,000 records/s: p99 latency in ms', 'service-steady', 'alone: p99 ms'],
-  ['The same beside 10,000 idle partitions', 'service-steady', 'beside idle partitions: p99 ms'],
   ['Median pause when the leader is killed, in ms', 'failover-kill', 'p50 ms'],
 ]
 
