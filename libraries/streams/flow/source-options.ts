@@ -10,7 +10,11 @@ import { deadLetterOf } from './calls/options.ts'
 export interface TimeOptions<K = unknown, V = unknown> {
   /** Returns a record's event time in milliseconds since 1970. Default: its timestamp. */
   readonly time?: ((value: V, key: K, record: RecordInfo) => number) | undefined
-  /** A record whose time is further ahead of this machine's clock fails. Default: 1 hour. */
+  /**
+   * A record whose time is further ahead of this machine's clock fails. With a `deadLetter`, so
+   * does an outlier that is this far ahead of its own timestamp. Default: 1 hour, or no limit for a
+   * handler on whose time no window or timer depends.
+   */
   readonly maxAhead?: Duration | undefined
   /**
    * After this long without a record, a partition's time follows the wall clock, lagging by this
@@ -31,6 +35,7 @@ export interface TimeOptions<K = unknown, V = unknown> {
   /**
    * Where to begin when the application reads the topic for the first time: at its first record, at
    * its end, or at the first record that was written at or after a time. Default: 'earliest'.
+   * A partition that is added later is read from its beginning.
    */
   readonly startAt?: 'earliest' | 'latest' | Date | number | undefined
   /**

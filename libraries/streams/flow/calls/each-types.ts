@@ -74,7 +74,7 @@ export interface EachOptions<S, K = unknown, O = never> extends RetryOptions {
   readonly emits?: Codec<O> | undefined
   /**
    * The topics to which the handler sends and which the application also reads. Their readers then
-   * wait for the handler from the start, and not only from its first record.
+   * wait for the handler. Without it, the application stops if its results depend on that order.
    */
   readonly sendsTo?: readonly { readonly name: string }[] | undefined
   /** Deletes a key's state when it has not been set for this long, in event time. */
