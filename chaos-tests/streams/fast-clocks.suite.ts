@@ -159,6 +159,51 @@ describe('records from fast clocks', () => {
       }))
   }
 
+  for (const count of [1, 3, 40]) {
+    for (const where of ['in their task', 'after keyBy', 'with wait']) {
+      const options = where === 'with wait' ? ({ wait: '1s' } as const) : {}
+      const shop = app('shop', (t) => {
+        const orders = t.stream(topicOf('orders'))
+        const keyed = where === 'after keyBy' ? orders.keyBy('by', (_, key) => key, string) : orders
+        keyed
+          .leftLookup(t.table('rows', topicOf('rows')), options, (_, row) => row ?? -1)
+          .to(topicOf('out'))
+      })
+      const rowAt = (site: Site, key: string, value: number, ms: number) => {
+        return site.write('rows', [{ ...recordsOf(site, 1, ms, 0, key)[0]!, value }])
+      }
+
+      it(`see the rows of the next record, if ${count} begin a backlog, ${where}`, () =>
+        Site.play('first', async (site) => {
+          for (const name of ['rows', 'orders', 'out']) await site.create(name, 1)
+          for (const minutes of [9, 6, 3]) await rowAt(site, 'a', minutes, -minutes * 60_000)
+          await site.write('orders', [
+            ...recordsOf(site, count, 1_800_000, 0),
+            ...recordsOf(site, 2, -300_000, 0),
+          ])
+          await site.start('a', () => shop)
+          assert.deepEqual(await site.read('out', count + 2), Array(count + 2).fill(['a', 6]))
+        }))
+
+      for (const followers of [0, 2]) {
+        it(`find a new row, if ${count} precede ${followers} in a sparse backlog, ${where}`, () =>
+          Site.play('sparse', async (site) => {
+            for (const name of ['rows', 'orders', 'out']) await site.create(name, 1)
+            await rowAt(site, 'old', 1, -900_000)
+            await rowAt(site, 'a', 1, -300_000)
+            await site.write('orders', [
+              ...recordsOf(site, 1, -600_000, 0, 'old'),
+              ...recordsOf(site, count, 1_800_000, 0),
+              ...recordsOf(site, followers, -200_000, 0, 'old'),
+            ])
+            await site.start('a', () => shop)
+            const found = await site.read('out', 1 + count + followers)
+            assert.deepEqual(new Set(found.map(([, value]) => value)), new Set([1]))
+          }))
+      }
+    }
+  }
+
   it('do not count as earlier lookups if maxAhead rejects them', () =>
     Site.play('rejected', async (site) => {
       for (const name of ['rows', 'orders', 'out', 'dead']) await site.create(name, 1)

@@ -95,6 +95,7 @@ export function expectedOf(
   const plans = plansOf(app('model', build).flow)
   reference.wallClockMs = START_MS
   reference.isJudged = (topic) => plans.some(({ inputs }) => inputs.get(topic)?.isJudged)
+  reference.isLookingUp = (topic) => plans.some(({ inputs }) => inputs.get(topic)?.isLookingUp)
   const input = distort(
     inputOf(program, random.split('input'), partitions, mayBeQuiet),
     program,

@@ -7,7 +7,8 @@
  *    topic names, partitions and offsets. An outlier does not count toward the place: it is more
  *    than 10 s ahead of the wall clock, or it is that far ahead of its partition and the records
  *    after it return to the earlier time. A stream with lookups, but without windows or timers, has
- *    only the first kind.
+ *    only the first kind. If such outliers begin a partition of any stream with lookups, they have
+ *    the place of the record after them.
  * 2. The clock passes each millisecond before the records of that millisecond. Upstream operators
  *    see it first, and then those with lower names.
  * 3. An operator's event time is the clock, less what the windows and joins upstream of it may
@@ -79,6 +80,7 @@ export class Interpreter implements Flow {
   wallClockMs = Infinity
   /** Whether a past time can be an outlier in a topic. */
   isJudged = (_topic: string) => false
+  isLookingUp = (_topic: string) => false
   readonly #sources = new Map<string, Source>()
   /** The topics of the tables with `time`. */
   readonly #unordered = new Set<string>()
@@ -116,11 +118,14 @@ export class Interpreter implements Flow {
       const { topic, partition, key } = record
       const name = `${topic} ${this.#unordered.has(topic) ? key : partition}`
       const clockMs = reachedMs.get(name) ?? 0
-      const rest = this.isJudged(topic) ? input.slice(at + 1) : []
-      const later = rest.filter((one) => one.topic === topic && one.partition === partition)
-      const timesMs = [record, ...later].map(({ timestampMs }) => timestampMs)
-      const isFuture = record.timestampMs > this.wallClockMs + JUMP_MS
-      reachedMs.set(name, isFuture ? clockMs : placeOf(clockMs, timesMs))
+      const timesMs = input
+        .slice(at)
+        .filter((one) => one.topic === topic && one.partition === partition)
+        .map(({ timestampMs }) => timestampMs)
+      const from = timesMs.findIndex((ms) => ms <= this.wallClockMs + JUMP_MS)
+      const isPlaced = from === 0 || (from > 0 && clockMs === 0 && this.isLookingUp(topic))
+      const judged = timesMs.slice(from, this.isJudged(topic) ? undefined : from + 1)
+      reachedMs.set(name, isPlaced ? placeOf(clockMs, judged) : clockMs)
       return { ...record, placeMs: reachedMs.get(name)! }
     })
     return placed.sort((a, b) => this.#compare(a, b))

@@ -493,16 +493,21 @@ export class Input implements TopicPartition {
   /**
    * Returns the time to which the wall clock has moved the partition by a future record, or -1, or
    * undefined until it has witnesses. In a long run of such records, lookups need the present rows,
-   * however far the partition was behind.
+   * however far the partition was behind. Without a clock, they need those of the next record.
    */
   #placeOfFuture(isEndKnown: boolean): ProgressMs | undefined {
     const pacedMs = this.#pacedMsAt(this.#presentMs)
     if (pacedMs === -1 && !this.plan.isLookingUp) return -1
-    const { count, isFinal } = this.#clock.futureRun(this.#witnessAt)
+    const { count, isFinal, endAt } = this.#clock.futureRun(this.#witnessAt)
     if (!isFinal && !(isEndKnown && this.fetches.isAtEnd(this.readTo))) return undefined
-    if (count === 0) return -1
-    const isLong = this.plan.isLookingUp && count >= CONFIRMATIONS
-    return isLong ? this.#clock.punctualMsAt(this.#presentMs) : pacedMs
+    if (endAt === undefined) {
+      const isLong = this.plan.isLookingUp && count >= CONFIRMATIONS
+      return isLong ? this.#clock.punctualMsAt(this.#presentMs) : pacedMs
+    }
+    if (this.#clock.reachedMs > 0 || !this.plan.isLookingUp) return -1
+    const next = this.#witnessAt(endAt)!
+    const witnessAt = (index: number) => this.#witnessAt(endAt + 1 + index)
+    return this.#judge(0, { ...next, timeMs: next.eventMs }, isEndKnown, witnessAt)
   }
 
   /**
@@ -511,7 +516,7 @@ export class Input implements TopicPartition {
    */
   #awaitExistingRows(): void {
     if (this.plan.isJudged || this.plan.isTimed || this.plan.isStrict) return
-    if (this.#clock.futureRun(this.#witnessAt).count === 0) return
+    if (this.#clock.futureRun(this.#witnessAt).endAt !== undefined) return
     this.minWaitMs = this.#clock.punctualMsAt(this.#presentMs)
     this.awaitRow(this.minWaitMs)
   }
@@ -581,7 +586,7 @@ export class Input implements TopicPartition {
   get #current(): Witness {
     const { offset, sizeBytes, writtenMs } = this.record
     const [timeMs, arrivedMs, presentMs] = [this.#validMs, this.arrivedMs, this.#presentMs]
-    return { offset, timeMs, arrivedMs, presentMs, writtenMs, sizeBytes }
+    return { offset, eventMs: timeMs, timeMs, arrivedMs, presentMs, writtenMs, sizeBytes }
   }
 
   /** Returns a fetched record after the current one. Callers must not skip an index. */
@@ -597,9 +602,10 @@ export class Input implements TopicPartition {
   #witnessOf(reader: BatchReader, arrivedMs: WallMs): Witness {
     this.#later.read(reader)
     const { offset, sizeBytes, timestampMs: writtenMs } = reader
-    const timeMs = this.#witnessedMs(this.#later, this.#validMsOf(this.#later))
+    const eventMs = this.#validMsOf(this.#later)
+    const timeMs = this.#witnessedMs(this.#later, eventMs)
     const presentMs = this.#presentMsOf(this.#later, arrivedMs)
-    return { offset, timeMs, arrivedMs, presentMs, writtenMs, sizeBytes }
+    return { offset, eventMs, timeMs, arrivedMs, presentMs, writtenMs, sizeBytes }
   }
 
   /**

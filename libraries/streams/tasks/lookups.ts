@@ -40,8 +40,8 @@ export function finderOf(deps: LookupDeps, lookup: Node, waitMs?: number) {
   const rowOf: typeof deps.rowOf = isGlobal(table) ? globalRow.bind(null, deps) : deps.rowOf
   const gaps = inputs.flatMap(({ gap, plan }) => (plan.lookups.includes(lookup) ? gap! : []))
   // The default wait needs a table whose next rows can be read without processing them.
-  const hasDefault = waitMs === undefined && deps.looksAhead !== false
-  const source = inputs.find(({ nodes, buffer }) => hasDefault && nodes[0] === origin && !buffer)
+  const looksAhead = waitMs !== 0 && deps.looksAhead !== false
+  const source = inputs.find(({ nodes, buffer }) => looksAhead && nodes[0] === origin && !buffer)
   const isAhead = deps.historyOf(table) !== undefined || deps.historyOf(origin) !== undefined
   return (key: unknown, timestampMs: EventMs): unknown => {
     const { input, moment } = steps
@@ -57,12 +57,14 @@ export function finderOf(deps: LookupDeps, lookup: Node, waitMs?: number) {
     const value = from === table ? stored : rowIn(table, key, () => stored)
     if (value !== undefined) return value
     const fetched = input !== undefined && input !== source ? source?.rowsAheadOf(table) : undefined
-    const untilMs = at.ms + (fetched ? WAIT_MS : (waitMs ?? 0))
+    const aheadMs = waitMs ?? (fetched ? WAIT_MS : 0)
+    // An outlier may have been written at any time between its place and its own time.
+    const untilMs = aheadMs === 0 ? at.ms : Math.max(at.ms, timestampMs) + aheadMs
     const processed = isAhead ? processedRow(deps, table, key, at, untilMs) : undefined
     const row = processed ?? fetched?.find(key, untilMs)
     if (row !== undefined) return row
     if (waitMs) awaitRow(deps, waitMs)
-    else if (fetched?.needsMore && source!.fetches.atEndMs < completeMsOf(input!)) {
+    if (fetched?.needsMore && source!.fetches.atEndMs < completeMsOf(input!, aheadMs)) {
       input!.awaitRow(input!.waitMs)
       throw ROW_MISSING
     }
@@ -88,9 +90,9 @@ function processedRow(deps: LookupDeps, table: Node, key: unknown, at: Stamp, un
  * Returns when the rows that the current record waits for have all been written. The time counts
  * from when the record was written, so the waits of many misses overlap, and a backlog has none.
  */
-function completeMsOf({ arrivedMs, record, moment }: Input): WallMs {
+function completeMsOf({ arrivedMs, record, moment }: Input, waitMs: number): WallMs {
   const fromMs = Math.min(arrivedMs, Math.max(record.writtenMs, moment!.ms))
-  return Math.max(fromMs + WAIT_MS, moment!.seenMs)
+  return Math.max(fromMs + waitMs, moment!.seenMs)
 }
 
 function globalRow({ global }: LookupDeps, { store }: Node, key: unknown): Row {

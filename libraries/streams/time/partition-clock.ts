@@ -33,6 +33,8 @@ export function isAheadOfClock(timestampMs: EventMs, clockMs: ProgressMs): boole
 export interface Witness {
   readonly offset: number
   /** The event time, or -1 if the record cannot move the clock. */
+  readonly eventMs: EventMs
+  /** The time that the record shows to have come, which is later for a delayed event. */
   readonly timeMs: EventMs
   readonly arrivedMs: WallMs
   /** The moment by which the time is in the future or not: its arrival, or an earlier one. */
@@ -180,16 +182,16 @@ export class PartitionClock {
 
   /**
    * Counts the run of future records that the current one belongs to, as far as its witnesses go.
-   * The count is 0 if one of them ends the run, and is not final if they have run out.
+   * `endAt` is the witness that ends the run. The count is not final if they have run out.
    */
-  futureRun(witnessAt: WitnessAt): { readonly count: number; readonly isFinal: boolean } {
+  futureRun(witnessAt: WitnessAt): { count: number; isFinal: boolean; endAt?: number } {
     let [count, sizeBytes] = [(this.#future?.count ?? 0) + 1, 0]
     for (let at = 0; at < WITNESSES_MAX && sizeBytes < WITNESS_BYTES_MAX; at++) {
       const witness = witnessAt(at)
       if (witness === undefined) return { count, isFinal: false }
       sizeBytes += witness.sizeBytes
       if (this.wasFuture(witness.timeMs, witness.presentMs)) count++
-      else if (witness.timeMs >= 0) return { count: 0, isFinal: true }
+      else if (witness.timeMs >= 0) return { count, isFinal: true, endAt: at }
     }
     return { count, isFinal: true }
   }
