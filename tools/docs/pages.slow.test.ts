@@ -54,9 +54,9 @@ describe('tools/docs/pages', () => {
   it('docs/operate/runbooks.md begins with the alerts that page', () => {
     const rules = read('deploy/prometheus/alerts.yml').split('- alert: ').slice(1)
     const paging = rules.filter((rule) => /^ +labels: \{severity: critical\}/m.test(rule))
-    const table = read('docs/operate/runbooks.md').split('\n## ')[1]!
+    const list = read('docs/operate/runbooks.md').split('\n## ')[1]!
     assert.deepEqual(
-      table.match(/(?<=^\| \[)\w+/gm)?.sort(),
+      list.match(/(?<=\[)\w+/g)?.sort(),
       paging.map((rule) => rule.split('\n')[0]).sort(),
     )
   })
