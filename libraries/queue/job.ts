@@ -108,7 +108,7 @@ export interface ScheduleOptions extends Pick<AddOptions, 'key' | 'headers' | 't
   readonly cron?: string | undefined
   /** The IANA time zone of `cron`. Default: 'UTC'. */
   readonly timeZone?: string | undefined
-  /** An interval, instead of `cron`. */
+  /** An interval, instead of `cron`. The schedule ticks at each multiple of it since 1970. */
   readonly every?: Duration | undefined
 }
 
@@ -207,7 +207,7 @@ export interface WorkOptions<T = unknown> {
   readonly concurrency?: number | undefined
   /** The most jobs of one key that run or await a retry, or false for any. Odradek only. */
   readonly concurrencyPerKey?: number | false | undefined
-  /** How often a job is attempted, from 1 to 25. Default: 5. */
+  /** How often a job is attempted, from 1 to 25. A crash can repeat even the last. Default: 5. */
   readonly attempts?: number | undefined
   /** The wait before the second attempt, which doubles with each further one. Default: 1 s. */
   readonly backoff?: Duration | undefined
@@ -219,19 +219,31 @@ export interface WorkOptions<T = unknown> {
   readonly timeout?: Duration | undefined
   /** The most attempts that all workers start in any interval, or false for none. Odradek only. */
   readonly rateLimit?: RateLimit | false | undefined
-  /** The topic for jobs that fail for good, or false for none. Default: `QUEUE.dlq`. */
+  /**
+   * The topic for jobs that fail for good. Default: `QUEUE.dlq`, or `dlq.QUEUE` if that exists.
+   * With false, they are logged and dropped, until a worker that omits this option starts.
+   */
   readonly deadLetter?: string | false | undefined
-  /** The share group. Each group receives every job. Default: the name of the queue. */
+  /**
+   * The share group. Each group receives every job, and a job's ID is free once all running
+   * groups, and at least one, have finished it. Default: the name of the queue.
+   */
   readonly group?: string | undefined
   /** With 'key', a job waits until the earlier jobs with its key are finished. Odradek only. */
   readonly ordering?: 'none' | 'key' | undefined
   /** How long after it was added a job is first attempted. Odradek only. Default: 0. */
   readonly delay?: Duration | undefined
-  /** How long a job stays locked after its worker stops responding. Default: the broker's, 30 s. */
+  /**
+   * How long a job stays locked after its worker stops responding. By default, the broker uses
+   * 30 s, and allows 15 to 60 s.
+   */
   readonly lockDuration?: Duration | undefined
   /** How long `close` waits for jobs, and a handler may outlast its `timeout`. Default: 30 s. */
   readonly closeTimeout?: Duration | undefined
-  /** Called when the broker has confirmed a job's completion. It is not delivered again. */
+  /**
+   * Called when the broker has confirmed a job's completion, after which the job is not delivered
+   * again. It is not called if the confirmation is lost. If it throws or rejects, the worker stops.
+   */
   readonly onCompleted?: ((job: T, context: JobContext) => void) | undefined
 }
 
@@ -248,7 +260,7 @@ export class Reject extends Error {
   override readonly name = 'Reject'
 }
 
-/** A handler throws this error to have its job run again later, without using an attempt. */
+/** A handler throws this error to rerun its job up to 24 days later, without using an attempt. */
 export class RetryAfter extends Error {
   override readonly name = 'RetryAfter'
   readonly delayMs: number
