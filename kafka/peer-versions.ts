@@ -1,6 +1,10 @@
 /**
  * The API versions in which nodes send requests to each other. A node of an earlier release must
- * know them, so they do not follow the versions that clients get (decision 55).
+ * know them, so they do not follow the versions that clients get.
+ *
+ * If each link negotiated its versions, a new field would work or fail depending on which node is
+ * the controller. If a node forwarded its client's bytes, as Kafka does, it could advertise only
+ * the versions that the present controller knows.
  */
 
 export type PeerVersions = Readonly<Record<number, Readonly<Record<string, number>>>>

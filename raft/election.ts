@@ -97,6 +97,7 @@ export class Election {
    * An empty log means either that the cluster is starting for the first time or that this node
    * lost its disk. A majority of nodes with lost disks must not bootstrap a second cluster, so
    * every voter has to respond, and any voter that knows of records vetoes the election.
+   * A format step would not help, because container images format an empty directory by themselves.
    */
   get #firstOutcome(): VoteOutcome {
     const { silentIds, informedIds } = this.founding

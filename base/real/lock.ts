@@ -1,5 +1,6 @@
 /**
- * A lock file that identifies the process that holds it.
+ * A lock file that identifies the process that holds it. Node has no `flock`, and earlier releases
+ * would not see a lock of another kind, such as a port.
  *
  * On one machine and in one PID namespace, two live processes never hold the same path, however
  * many start concurrently, and the lock of a dead process can be taken over. Nothing is guaranteed

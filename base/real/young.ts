@@ -3,6 +3,9 @@
  * off-heap buffer, and V8 responds to growing external memory with repeated full collections,
  * although no old objects have died. A minor collection frees those buffers at a fraction of the
  * cost, provided that it runs before V8's limit is reached.
+ *
+ * `--initial-old-space-size` also prevents the full collections, but doubles the system time, and
+ * does not apply to an embedded node.
  */
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'

@@ -1,6 +1,9 @@
 /**
  * Decides which pods to replace next. The StatefulSet does not do this itself (`OnDelete`), because
  * it would stop a node without asking whether the cluster can do without it.
+ *
+ * A preStop hook could delay a deletion only for the grace period, and a check before the upgrade
+ * would miss a pod that fails during it. A Job would not run for `kubectl rollout restart`.
  */
 import { type Restarts, riskOf } from '../client/restart-checks.ts'
 

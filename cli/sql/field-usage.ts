@@ -1,6 +1,9 @@
 /**
  * Finds out how a query uses fields, before their types are known. Fields are identified by name
  * alone, in any table and at any depth, so the result may include too many.
+ *
+ * Only the fields in use are converted, because DuckDB needs buffers for every nested field. Its
+ * own type inference would read decimals as doubles, and a field with one bad value as JSON.
  */
 import type { DuckDBConnection } from '@duckdb/node-api'
 import { endOf, statementsOf, type Token, tableNames } from './tokens.ts'

@@ -61,6 +61,7 @@ export const CHANGE = {
  * The field of a change whose effect depends on the state of the cluster. A dry run returns it, and
  * a request that sends it back does what the dry run showed, or fails with PLAN_OUTDATED. Long
  * plans are lists of text, because a request body may have only a limited number of objects.
+ * The node keeps no plan, because a load balancer or a restart would lose it.
  */
 export const planned = <T>(schema: Schema<T>) => ({ plan: optional(schema) })
 

@@ -2,6 +2,9 @@
  * Limits the rate of wrong passwords. Behind a proxy all users may share one address, so failures
  * are counted for each user name, and a client that has logged in before keeps an allowance that
  * others cannot use up.
+ *
+ * The count is for each pair of client and user, because a limit for the user alone would let
+ * anybody lock an administrator out.
  */
 import type { Clock } from '../../base/clock.ts'
 import { Allowance } from '../../base/security/allowance.ts'

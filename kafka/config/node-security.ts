@@ -1,9 +1,13 @@
 /**
- * Derives a node's security from its listeners (docs/internals/decisions/0062-security-rules.md):
+ * Derives a node's security from its listeners. With a separate switch for each protection, one
+ * forgotten switch would undo the others. The rules are:
  *
  * 1. Nothing is open by default. A listener that the operator writes declares who may connect.
  * 2. A client that has authenticated has only what was granted.
  * 3. No port gives more than the client listeners do.
+ *
+ * Administrators come from the settings and not from ACLs, so `doctor` can check them without a
+ * running cluster, and nobody can delete the last administrator's permissions.
  */
 
 import { type Address, hostPort, isLoopbackHost } from '../../base/address.ts'

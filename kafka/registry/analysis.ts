@@ -1,6 +1,9 @@
 /**
  * The work that needs a parsed schema. Schemas come from users, so a node does it in another
  * process, with a deadline and a memory limit.
+ *
+ * Each spelling of a Protobuf schema is stored as it was registered, because Java's deserializer
+ * resolves message indexes against the stored text.
  */
 import { parseSchema } from '../../libraries/schemas/formats.ts'
 import { isDescriptor } from '../../libraries/schemas/protobuf/load.ts'

@@ -1,6 +1,7 @@
 /**
  * The coordinator of the registry, which runs on the leader of its one partition. It is the only
- * writer, and passes the replicated records on to the copies of all nodes.
+ * writer, and passes the replicated records on to the copies of all nodes. Its leader epoch fences
+ * an earlier writer, so no ID is given to two schemas.
  */
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'

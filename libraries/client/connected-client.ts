@@ -48,7 +48,11 @@ export const DEFAULT_SETTINGS: ClientSettings = {
   bufferBytes: BUFFER_BYTES,
   rack: undefined,
 }
-/** Callers that await their sends rarely exceed the buffer by this much. */
+/**
+ * A send that finds the buffer full waits, and fails only this far beyond it. Rejecting it
+ * immediately, as librdkafka does, would also fail correct programs, such as concurrent handlers
+ * that each await a large send. Those rarely exceed the buffer by this much.
+ */
 const OVERFLOW_BYTES = 512 * 1024 * 1024
 /** How long `close` waits for transactions if the client has no consumer. */
 const CLOSE_TIMEOUT_MS = 30_000

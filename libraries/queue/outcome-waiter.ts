@@ -1,5 +1,5 @@
 /**
- * Waits for the outcomes of any number of jobs, with one request for each node (decision 79).
+ * Waits for the outcomes of any number of jobs, with one request for each node.
  *
  * Invariant: every job is asked about again after REFRESH_MS, so a notice that a leader has lost
  * only delays its outcome.

@@ -1,6 +1,9 @@
 /**
  * Merges the compatible versions of a subject, for the commands, whose users name no schema.
  *
+ * A codec needs `schema` or `version` instead. With the latest version, an unchanged program would
+ * read other names after a restart, and a merge cannot tell which field a reused name means.
+ *
  * Invariant: a new compatible version only adds names to those that SQL knows, and never changes
  * the bytes of a key that could be written before.
  */

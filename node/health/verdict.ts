@@ -1,6 +1,9 @@
 /**
  * Decides whether the cluster is healthy. `odradek cluster health`, `odradek doctor`, the console
  * and `/api/v1/health` all present the result of this one function.
+ *
+ * The command computes the verdict itself, because the controller cannot see that clients fail to
+ * reach a node, and may be the node that has failed.
  */
 
 import type { Kind } from './findings/catalogue.ts'

@@ -1,6 +1,6 @@
 /**
  * The call with which the controller announces planned handovers to a leader, and learns whether
- * the successors have every acknowledged record (decision 43).
+ * the successors have every acknowledged record.
  */
 import { type Clock, delay } from '../../base/clock.ts'
 import { RpcError, type RpcPeer } from '../../base/rpc.ts'

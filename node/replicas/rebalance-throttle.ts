@@ -1,4 +1,9 @@
-/** Tells the leaders on this node which followers a rebalance is adding, and their rate. */
+/**
+ * Tells the leaders on this node which followers a rebalance is adding, and their rate.
+ *
+ * A rebalance does not use Kafka's throttle settings (KIP-73), because it would overwrite the
+ * operator's own values, and would have to remove them afterwards.
+ */
 import { type MetadataImage, topicById } from '../../kafka/metadata/image/image.ts'
 import { isRebalancedTo } from '../../kafka/metadata/rebalance/decisions.ts'
 import { partitionOf, storedPlan } from '../../kafka/metadata/rebalance/stored-plan.ts'

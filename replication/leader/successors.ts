@@ -1,5 +1,5 @@
 /**
- * The followers to which the controller is about to move a partition's leadership (decision 43).
+ * The followers to which the controller is about to move a partition's leadership.
  *
  * Invariant: from the announcement of a successor until the leader epoch ends, the leader
  * acknowledges no record that the successor lacks. An announcement lapses earlier only if the

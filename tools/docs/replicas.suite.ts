@@ -1,6 +1,7 @@
 /**
  * A long-running program of the manual runs as several replicas, which start and die under any
  * names. After an outage of any length, each replica either resumes or exits with an error.
+ * A transactional ID must therefore not come from a host name or a port, which replicas can share.
  *
  * The programs run as printed and at the same time. Those of one page share a node, because the
  * pages use the same topic names for different things.

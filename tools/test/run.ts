@@ -1,4 +1,9 @@
-/** `npm test`: selects a tier of the tests, or the named ones, and runs Mocha in parallel mode. */
+/**
+ * `npm test`: selects a tier of the tests, or the named ones, and runs Mocha in parallel mode.
+ *
+ * It calls Mocha's API, because `mocha --parallel` reports neither the file of a killed worker, nor
+ * the reason for a skip, nor the cause of an error.
+ */
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { availableParallelism, loadavg, tmpdir } from 'node:os'
 import { join, relative, resolve } from 'node:path'

@@ -1,6 +1,10 @@
 /**
- * The cancelled jobs of a queue's partition that some group has yet to pass (decision 79). The
- * partition's steps fill it, and its share-partitions skip what it covers.
+ * The cancelled jobs of a queue's partition that some group has yet to pass. The partition's steps
+ * fill it, and its share-partitions skip what it covers.
+ *
+ * They are not in the state of each group, because a group that has not started has none. One step
+ * covers all jobs of a key, so clearing a million jobs writes one record. A running job keeps its
+ * lock until its handler ends, or the next job of its key would start beside it.
  */
 export class Cancellations {
   /** False while the log may have cancellations that are missing here. */

@@ -3,6 +3,9 @@
  * when a log first becomes large enough to need it. The store is only a cache: any problem with it
  * just makes a coordinator read its whole log.
  *
+ * A snapshot file would have to be rewritten in full each time, and smaller segments, which could
+ * be compacted sooner, would multiply the number of files.
+ *
  * Invariants: changes to the store are serialized, and a store failure never stops the node.
  */
 import { Backoff } from '../../../base/backoff.ts'

@@ -1,7 +1,10 @@
 /**
  * Postpones every decision that replaces a working leader until the successor has the records that
- * the leader acknowledged with acks=1 (decision 43). The controller announces the successors to the
- * leaders and then decides again, so a postponed decision holds up no other, and is never stale.
+ * the leader acknowledged with acks=1. The controller announces the successors to the leaders and
+ * then decides again, so a postponed decision holds up no other, and is never stale.
+ *
+ * An announcement is kept only in memory, because a leader whose disk hangs could not apply a
+ * metadata record. The leader keeps accepting writes, so an abandoned handover is no outage.
  */
 import { type Clock, delay } from '../../../base/clock.ts'
 import type { Logger } from '../../../base/logger.ts'

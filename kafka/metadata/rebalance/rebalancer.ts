@@ -1,6 +1,10 @@
 /**
  * Runs rebalances on the active controller: it computes plans without blocking the event loop,
  * advances the stored plan, and unregisters removed nodes once they have stopped.
+ *
+ * The command does not run the plan, because a rebalance can take hours and would end with the
+ * operator's terminal. Moves start a few at a time. Starting all of them would create thousands of
+ * logs together, and free no disk space until nearly all had finished.
  */
 
 import type { Clock } from '../../../base/clock.ts'

@@ -1,7 +1,10 @@
 /**
  * Implements `read(topic, { key })`. No broker knows where a topic's producers have put a key, so
- * the client remembers which keys it has seen in each partition. See
- * docs/internals/decisions/0072-key-history.md.
+ * the client remembers which keys it has seen in each partition.
+ *
+ * Trusting the partitioner would give an empty history, without an error, for a topic that
+ * librdkafka has written. A key in several partitions is an error, because timestamps cannot order
+ * its records.
  */
 import { UserError } from '../../../base/errors.ts'
 import { ZERO_UUID } from '../../../base/wire/schema.ts'

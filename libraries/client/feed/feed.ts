@@ -1,6 +1,10 @@
 /**
  * Implements `client.feed`. A position names a record by its topic's ID, partition and offset, so
- * it means the same in every process. See docs/internals/decisions/0082-feed-positions.md.
+ * it means the same in every process.
+ *
+ * A position is accepted only if the feed has that record under the follower's key. Otherwise, a
+ * key that has moved to an added partition would give a gap without an error. An offset for every
+ * partition would make each event grow with the partition count.
  */
 import { textOf } from '../../../base/byte-text.ts'
 import { UserError } from '../../../base/errors.ts'

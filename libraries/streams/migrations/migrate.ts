@@ -2,6 +2,9 @@
  * The migration stage. Before the stores of a partition are restored, it converts the changelog
  * entries that earlier releases have written, so that the tasks know only the present form.
  *
+ * A step has its own commits, because a task's first commit has no size limit. Finished steps are
+ * noted with the committed offset, so they run again after a commit by a tool or a rollback.
+ *
  * Invariant: a step loses nothing if only a prefix of its records is written, and completes the
  * work when it runs again. It is noted as finished only by the claim after its last commit.
  */

@@ -2,6 +2,10 @@
  * Keeps state and offsets together. A broker or a tool can delete or move the offsets of a group,
  * so every commit of an application with state also writes its positions to a compacted topic.
  *
+ * A mark in the offset's metadata would expire with the offset, and not show in which direction a
+ * tool has moved it. The application does not resume from a checkpoint by itself, because whoever
+ * deletes the offsets may have meant to start over.
+ *
  * Invariant: a partition is opened only at or after its checkpoint. The checkpoints are always read
  * before the offsets with which they are compared, so a concurrent commit cannot seem a rewind.
  */

@@ -2,6 +2,9 @@
  * Decides whether an application may start. A start, `odradek streams describe` and the test driver
  * each gather the facts, and call `verdictOf`.
  *
+ * A version with different state waits for an empty group. A check when partitions move would stop
+ * the old version only after a canary has done the harm.
+ *
  * Invariant: this module is pure.
  */
 import { commandOf } from '../../../base/shell-command.ts'

@@ -4,6 +4,9 @@
  * keeps its tasks as far as that allows. A task that has to move is revoked before it is assigned
  * to another instance (KIP-429).
  *
+ * Streams groups (KIP-1071) are not available on every cluster. With static membership (KIP-345), a
+ * process that closes would keep its tasks until its session expired.
+ *
  * Invariant: the assignment depends only on the members' subscriptions, not on their order.
  */
 

@@ -1,7 +1,8 @@
 /**
  * Stops a first start at a record that looks up a key whose rows are all newer than itself. The
  * table may be an export that applies to earlier times too, or the key may really have had no row.
- * Both give the same input, so the program must declare which it is.
+ * Both give the same input, so the program must declare which it is. Backdating by default would
+ * let a replay match records that the live run did not.
  */
 
 import { bytesOf, textOf } from '../../../base/byte-text.ts'

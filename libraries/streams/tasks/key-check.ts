@@ -1,7 +1,10 @@
 /**
- * Checks that equal keys meet (decision 38). A key is misplaced if its own encoding does not hash
- * to its partition, or if it lists its JSON properties in a second order. Its record fails,
- * unless the program declares with 'any' that this is deliberate.
+ * Checks that equal keys meet. A key is misplaced if its own encoding does not hash to its
+ * partition, or if it lists its JSON properties in a second order. Its record fails, unless the
+ * program declares with 'any' that this is deliberate.
+ *
+ * The program has to declare that, because one partition per tenant and a broken partitioner can
+ * produce identical bytes. With only a warning, a wrong program would commit wrong joins.
  */
 import { UserError } from '../../../base/errors.ts'
 import { conflict } from '../../client/admin/stream-apps.ts'

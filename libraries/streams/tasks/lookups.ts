@@ -1,6 +1,9 @@
 /**
  * Decides which row a lookup sees: that of its record's place, or else the first one that the table
- * gets within the lookup's `wait` (decision 64).
+ * gets within the lookup's `wait`.
+ *
+ * A live miss waits for such a row, because a backlog would otherwise find rows that the live run
+ * has missed. Hits do not overtake it, which keeps the results of a partition in order.
  */
 import { textOf } from '../../../base/byte-text.ts'
 import { decodeText } from '../../client/topics/codec.ts'

@@ -1,9 +1,9 @@
 /**
- * Notices that compaction has removed records of a table before they were read (decision 64). Such
- * a record leaves neither its key nor its time. It was written after the record before the gap in
- * the offsets, and was replaced by one that the topic had when the gap was found, so any lookup
- * between these two times may need it. The second time is later at each start, so consent names
- * the time before which the removed records were written.
+ * Notices that compaction has removed records of a table before they were read. Such a record
+ * leaves neither its key nor its time. It was written after the record before the gap in the
+ * offsets, and was replaced by one that the topic had when the gap was found, so any lookup between
+ * these two times may need it. The second time is later at each start, so consent names the time
+ * before which the removed records were written.
  */
 import type { UserError } from '../../../base/errors.ts'
 import {

@@ -1,8 +1,8 @@
 /**
  * Chooses the partitioner of a sub-topology, which its repartition topics, its queries and the
- * check of its keys all use (decision 38). The input topics of other programs decide: by the
- * declared partitioner, or else the stored one, or else one that fits a sample of their keys. Until
- * they do, and if there are none, the partitioner is one that fits the state.
+ * check of its keys all use. The input topics of other programs decide: by the declared
+ * partitioner, or else the stored one, or else one that fits a sample of their keys. Until they do,
+ * and if there are none, the partitioner is one that fits the state.
  */
 
 import { bytesOf, textOf } from '../../../base/byte-text.ts'

@@ -1,6 +1,6 @@
 /**
  * Keeps records and their state in the same partition when a release changes how a sub-topology is
- * partitioned, for example by adding a `keyBy` or a lookup (decision 38).
+ * partitioned, for example by adding a `keyBy` or a lookup.
  *
  * Invariant: a store has a note with a partitioner only while all its keys are in the partitions
  * where that partitioner puts them. Any other partitioner is first checked against every key. That

@@ -1,6 +1,9 @@
 /**
  * Measures how long records have waited for a group: the time since the end of the log passed the
  * group's offset. Every result is a lower bound, so a missing sample cannot raise an alert.
+ *
+ * Record timestamps and commit intervals differ between healthy applications, so a rule on them
+ * would guess. The history of log ends is not stored, which would add writes for every partition.
  */
 import { MINUTE_MS } from './series.ts'
 

@@ -1,6 +1,7 @@
 /**
  * SipHash-2-4 with a 128-bit result (Aumasson and Bernstein, 2012). A call to `node:crypto` costs
  * several times as much as hashing a short key here. Each 64-bit word is kept as two 32-bit halves.
+ * Kafka uses MD5, for which colliding inputs are known.
  */
 import { assert } from '../../../base/assert.ts'
 

@@ -1,6 +1,7 @@
 /**
  * An index of fixed-size entries in ascending order. Saved entries are searched in their file, one
  * page at a time. Only the entries since the last `save`, and recently read pages, are in memory.
+ * Node cannot map files as Kafka does, and the indexes of 2 TB take up to 10 GB.
  *
  * Invariant: `savedCrc` is the checksum that the saved entries should have. Only `verify` compares
  * it with the file, so a reader must confirm an entry in some other way before it relies on it.

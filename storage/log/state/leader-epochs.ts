@@ -5,6 +5,7 @@
  *
  * An epoch can begin in a gap that compaction has left, where no batch shows it. The leader
  * therefore sends its entries, and those in a gap are saved before the next batch counts as synced.
+ * An empty batch for each epoch would stall KafkaJS.
  *
  * Recovery reads unsaved epochs from the records, so it cannot see those of corrupt records. Such
  * offsets are *hidden*: `at` is only a lower bound for them, until the records or a copy are read.

@@ -6,6 +6,9 @@
  * 3. The copy takes the log's name, and is opened and checked.
  * 4. The original is renamed for deletion.
  *
+ * Kafka instead builds a second log that fetches from the first. Every truncation, repair and
+ * recovery would then have to handle both logs.
+ *
  * Invariant: no record is appended while both directories may have the log's name. After a crash,
  * startup therefore finds one complete log, or two equal ones (see `newestCopies`).
  */

@@ -1,6 +1,9 @@
 /**
  * Copies a partition's records from a backup or a mirror's source into its leader's log, with their
  * offsets. The log end offset is the only progress, so any leader can continue the copy.
+ *
+ * The records are copied instead of being read in place, because two clusters would otherwise share
+ * objects that neither could delete.
  */
 import { StorageError } from '../../../base/errors.ts'
 import { isObjectError, ObjectStoreError } from '../../../base/object-store.ts'

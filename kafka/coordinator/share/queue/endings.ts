@@ -1,6 +1,9 @@
 /**
  * Decides how the jobs of a partition end: with the outcome that a worker reports, or with a
- * cancellation (decision 79). It is synchronous and does no I/O.
+ * cancellation. It is synchronous and does no I/O.
+ *
+ * Outcomes are in the queue's own log. A topic of results would need its own ACLs, and could not
+ * order a result and a cancellation without a transaction.
  *
  * Invariant: a job ends once, with the first step in the log that names it.
  */

@@ -1,6 +1,6 @@
 /**
- * The clients that wait for outcomes on this node (decision 79). OUTCOME notes a client's interest
- * in an unfinished job, and AWAIT responds when any such job has ended.
+ * The clients that wait for outcomes on this node. OUTCOME notes a client's interest in an
+ * unfinished job, and AWAIT responds when any such job has ended.
  *
  * Nothing here is stored, and a watch may be dropped at any time, because clients ask again.
  */

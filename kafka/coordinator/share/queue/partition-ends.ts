@@ -1,6 +1,6 @@
 /**
  * Connects the ends of a partition's jobs (endings.ts) to its log, to the share groups that must
- * skip the cancelled ones, and to the clients that wait for outcomes (decision 79).
+ * skip the cancelled ones, and to the clients that wait for outcomes.
  *
  * Invariants: only a replicated end is shown to a client. A cancellation that groups must apply is
  * appended only at an offset that the checkpoint's mark covers.

@@ -1,8 +1,8 @@
 /**
  * The records with which a leader keeps delayed jobs, job IDs, outcomes and schedules in a queue's
- * own partition (decisions 28 and 79). Everything that is not a job is a control record, which
- * consumers skip. A job has a receipt header that says which delay or tick it fulfils, so one
- * append does both.
+ * own partition (decision 28). Everything that is not a job is a control record, which consumers
+ * skip. A job has a receipt header that says which delay or tick it fulfils, so one append does
+ * both.
  */
 import { CorruptionError } from '../../../../base/errors.ts'
 import { NO_PRODUCER_ID, producerIdAt } from '../../../../base/wire/batch/batch-layout.ts'
