@@ -22,6 +22,7 @@ export type { DiagnosticEvents } from './observe/channels.ts'
 export type { LogFields } from './observe/log.ts'
 export type {
   ConnectionOptions,
+  LibraryOptions,
   Login,
   OAuthLogin,
   TlsOptions,

@@ -6,7 +6,7 @@ import type { LibraryOptions } from './options/connection-options.ts'
 import type { Duration } from './options/duration.ts'
 import type { Topic } from './topics/topic.ts'
 
-export type { ConsumerRecord, HandlerContext, RecordHandler }
+export type { ConsumerRecord, HandlerContext, RecordHandler } from './consume/handler.ts'
 
 export interface ClientOptions extends LibraryOptions {
   /** Identifies the application in quotas and logs. Default: 'odradek'. */
