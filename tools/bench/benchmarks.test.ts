@@ -3,7 +3,9 @@ import { readFileSync } from 'node:fs'
 import { BENCHMARKS, selectBenchmarks } from './benchmarks.ts'
 import { HEADLINE_BENCHMARKS } from './headlines.ts'
 
-const PAGE = new URL('../../docs/internals/benchmarks.md', import.meta.url)
+const PAGES = ['benchmarks', 'benchmarks-load', 'benchmarks-libraries'].map(
+  (name) => new URL(`../../docs/internals/${name}.md`, import.meta.url),
+)
 const NAMES = BENCHMARKS.map(({ name }) => name)
 
 describe('tools/bench/benchmarks', () => {
@@ -20,9 +22,9 @@ describe('tools/bench/benchmarks', () => {
   })
 
   it('has only benchmarks that the documentation explains', () => {
-    const page = readFileSync(PAGE, 'utf8')
+    const text = PAGES.map((page) => readFileSync(page, 'utf8')).join('\n')
     assert.deepEqual(
-      NAMES.filter((name) => !page.includes(`\`${name}\``)),
+      NAMES.filter((name) => !text.includes(`\`${name}\``)),
       [],
     )
   })

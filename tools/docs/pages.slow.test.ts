@@ -20,6 +20,7 @@ const pagesBelow = (folder: string) =>
     .filter((name) => name.endsWith('.md'))
     .map((name) => `${folder}/${name}`)
 const PAGES = [...pagesBelow('docs'), ...pagesBelow('deploy'), 'CONTRIBUTING.md']
+const ROOT_PAGES = ['README.md', 'CHANGELOG.md', 'SECURITY.md', 'UPGRADING.md']
 
 /** Returns the heading anchors of a page, as GitHub generates them. */
 function anchorsOf(page: string): ReadonlySet<string> {
@@ -70,7 +71,7 @@ describe('tools/docs/pages', () => {
   })
 
   it('links point to existing files and headings', () => {
-    for (const page of [...PAGES, 'README.md', 'CHANGELOG.md', 'SECURITY.md']) {
+    for (const page of [...PAGES, ...ROOT_PAGES]) {
       const folder = page.slice(0, page.lastIndexOf('/') + 1)
       for (const [, target] of read(page).matchAll(/\]\((?!https?:)([^)]+)\)/g)) {
         const [path, anchor] = target!.split('#')
@@ -98,7 +99,7 @@ describe('tools/docs/pages', () => {
   it('pages in the package link to and run only files in the package', () => {
     // The README is also the repository's front page.
     const forClones = /^(CONTRIBUTING|docs\/internals\/(architecture|benchmarks))\.md$/
-    for (const page of [...PAGES, 'README.md', 'CHANGELOG.md', 'SECURITY.md'].filter(isPacked)) {
+    for (const page of [...PAGES, ...ROOT_PAGES].filter(isPacked)) {
       const links = [...read(page).matchAll(/\]\((?!https?:)([^)#]+)/g)]
       const used = read(page).match(/\bdeploy\/[\w/.-]+/g) ?? []
       const paths = [...links.map(([, to]) => posix.join(page, '..', to!)), ...used]
