@@ -126,7 +126,7 @@ describe('kafka/config/node-security', () => {
       { ...SECURING, ...ACLS },
       { ...SECURE, 'ssl.links.optional': 'true' },
     ]) {
-      assert.match(adviceOf(lines), /follow CHANGELOG.md#security-settings first/)
+      assert.match(adviceOf(lines), /follow UPGRADING.md#security-settings first/)
       assert.doesNotMatch(adviceOf(lines), /securing-a-running/)
     }
     assert.match(adviceOf({ ...PASSWORDS, listeners: SECURING.listeners }), /securing-a-running/)

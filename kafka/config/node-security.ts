@@ -52,7 +52,7 @@ const MAP = 'listener.security.protocol.map'
 const MONITORING = 'http.monitoring.address'
 /** These steps keep an open listener, so they would open a cluster that has none. */
 const OPEN_GUIDE = 'docs/operate/security.md#securing-a-running-cluster'
-const UPGRADE_GUIDE = 'CHANGELOG.md#security-settings'
+const UPGRADE_GUIDE = 'UPGRADING.md#security-settings'
 const ALLOW_EVERYONE = 'allow.everyone.if.no.acl.found'
 
 /** Security depends only on static settings, which all copies of a Settings object share. */
