@@ -143,6 +143,23 @@ describe('a lookup that misses', () => {
       }))
   }
 
+  for (const form of ['directly', 'through map', 'after keyBy'] as const) {
+    it(`finds a punctual row behind one from a fast clock in a backlog, ${form}`, () =>
+      Site.play('hidden row', async (site) => {
+        for (const one of ['sales', 'catalog', 'priced', 'dead']) await site.create(one, 1)
+        const atMs = Math.floor(site.client.clock.nowMs()) - HOUR_MS
+        await site.write('catalog', [
+          { key: 'fast', value: 1, timestampMs: atMs + 9000 },
+          { key: 'tea', value: 2, timestampMs: atMs + 100 },
+          { key: 'cups', value: 3, timestampMs: atMs + 1300 },
+        ])
+        const sales = ['tea', 'cups'].map((key) => ({ key, value: 1, timestampMs: atMs + 200 }))
+        await site.write('sales', sales)
+        await site.start('a', pricer(form))
+        assert.deepEqual(await pricesOf(site, 2), [2, -1])
+      }))
+  }
+
   it('delays live results by a second however many miss, and gives them again on a backlog', () =>
     Site.play('live misses', async (site) => {
       for (const one of ['sales', 'catalog', 'live', 'backlog']) await site.create(one, 1)

@@ -9,6 +9,7 @@ import { originOf } from '../graph/dataflow.ts'
 import type { Node, Source } from '../graph/graph.ts'
 import { decodedPart } from '../record-error.ts'
 import { keyTextOf } from '../stores/store-cache.ts'
+import { JUMP_MS } from '../time/partition-clock.ts'
 import type { EventMs } from '../time/stamp.ts'
 import { QUEUED_BYTES_MAX, type RecordQueue } from './record-queue.ts'
 
@@ -51,7 +52,8 @@ export class RowsAhead {
     const { offset } = this.#queue
     const { key: keyCodec, value: codec } = this.#topic
     if (offset > this.#pruneOffset) this.#prune(offset)
-    do this.#isShort = this.#last.offset < offset || this.#last.timestampMs <= untilMs
+    // A record from a fast clock can be followed by earlier ones.
+    do this.#isShort = this.#last.offset < offset || this.#last.timestampMs <= untilMs + JUMP_MS
     while (this.#isShort && this.#readNext())
     const records = this.#records.size > 0 && this.#records.get(keyTextOf(keyCodec!, key))
     // A record that gives no row is removed, so that it is examined only once.
