@@ -141,20 +141,21 @@ describe('records from fast clocks', () => {
     [3, 50],
     [20, 200],
   ] as const) {
-    const isPunctual = delayedCount < 32
-    it(`count as ${isPunctual ? 'punctual' : 'wrong'} before ${delayedCount} earlier lookups`, () =>
+    it(`find their rows, as do ${delayedCount} earlier records behind ${aheadCount}`, () =>
       Site.play('past', async (site) => {
         for (const name of ['rows', 'orders', 'out']) await site.create(name, 1)
         const delayed = recordsOf(site, delayedCount, -300_000, 100)
-        const ahead = recordsOf(site, aheadCount, -60_000, 1, 'ahead')
-        await site.write('rows', isPunctual ? ahead : delayed)
+        const ahead = recordsOf(site, aheadCount, -60_000, 1).map((one) => {
+          return { ...one, key: `ahead ${one.value}` }
+        })
+        await site.write('rows', [...delayed, ...ahead])
         await site.write('orders', [
           ...recordsOf(site, 5, -360_000, 0, 'old'),
           ...ahead,
           ...delayed,
         ])
         await site.start('a', () => matching)
-        const expected = (isPunctual ? ahead : delayed).map(({ key }) => [key, 0])
+        const expected = [...ahead, ...delayed].map(({ key }) => [key, 0])
         assert.deepEqual(await site.read('out', expected.length), expected)
       }))
   }

@@ -94,8 +94,10 @@ export function expectedOf(
   const reference = new Interpreter(build)
   const plans = plansOf(app('model', build).flow)
   reference.wallClockMs = START_MS
-  reference.isJudged = (topic) => plans.some(({ inputs }) => inputs.get(topic)?.isJudged)
-  reference.isLookingUp = (topic) => plans.some(({ inputs }) => inputs.get(topic)?.isLookingUp)
+  const inputs = new Map(plans.flatMap(({ inputs }) => [...inputs]))
+  reference.isJudged = (topic) =>
+    !!inputs.get(topic)?.hasOutliers && !inputs.get(topic)!.isUnordered
+  reference.isLookingUp = (topic) => inputs.get(topic)?.isLookingUp === true
   const input = distort(
     inputOf(program, random.split('input'), partitions, mayBeQuiet),
     program,

@@ -6,9 +6,8 @@
  *    with `time`. Among equal places, topics that feed a table which is read come first, then lower
  *    topic names, partitions and offsets. An outlier does not count toward the place: it is more
  *    than 10 s ahead of the wall clock, or it is that far ahead of its partition and the records
- *    after it return to the earlier time. A stream with lookups, but without windows or timers, has
- *    only the first kind. If such outliers begin a partition of any stream with lookups, they have
- *    the place of the record after them.
+ *    after it return to the earlier time. If outliers of the first kind begin a partition of a
+ *    stream with lookups, they have the place of the record after them.
  * 2. The clock passes each millisecond before the records of that millisecond. Upstream operators
  *    see it first, and then those with lower names.
  * 3. An operator's event time is the clock, less what the windows and joins upstream of it may

@@ -19,7 +19,6 @@ import { FetchProgress, NEVER } from '../time/fetch-progress.ts'
 import {
   CONFIRMATIONS,
   GAP_MS_MAX,
-  hasRunBefore,
   JUMP_MS,
   JUMP_WAIT_MS,
   judge,
@@ -515,7 +514,7 @@ export class Input implements TopicPartition {
    * unless a later record needs their earlier rows.
    */
   #awaitExistingRows(): void {
-    if (this.plan.isJudged || this.plan.isTimed || this.plan.isStrict) return
+    if (!this.plan.isOnlyLookingUp || this.plan.isStrict) return
     if (this.#clock.futureRun(this.#witnessAt).endAt !== undefined) return
     this.minWaitMs = this.#clock.punctualMsAt(this.#presentMs)
     this.awaitRow(this.minWaitMs)
@@ -560,14 +559,9 @@ export class Input implements TopicPartition {
 
   /** Returns the time to which a past time moves the clock, or undefined until it has witnesses. */
   #judge(clockMs: ProgressMs, jump: Witness, isEndKnown: boolean, witnessAt: WitnessAt) {
-    const { hasOutliers, isJudged, isUnordered, jumpMs } = this.plan
+    const { hasOutliers, isUnordered, jumpMs } = this.plan
     if (!hasOutliers || isUnordered || jump.timeMs <= clockMs + jumpMs) return jump.timeMs
     const isAtEnd = isEndKnown && this.fetches.isAtEnd(this.readTo)
-    if (!isJudged) {
-      const hasRun = hasRunBefore(jump.timeMs - jumpMs, witnessAt)
-      if (hasRun === undefined && !isAtEnd) return undefined
-      if (hasRun !== true) return jump.timeMs
-    }
     const { timeMs, isFinal } = judge(clockMs, jump.timeMs, jumpMs, witnessAt)
     if (isFinal) return timeMs
     const isSudden = this.#clock.isSudden(clockMs, timeMs, jump.arrivedMs)
@@ -577,8 +571,8 @@ export class Input implements TopicPartition {
   /** The wait ends with a fetch, so that an outage does not count as silence. */
   #awaitsWitnesses(arrivedMs: WallMs): boolean {
     const isTest = this.#deps.isClockStopped !== undefined
-    const { isTimed, isFollowed, isStrict } = this.plan
-    if (isTest || !(isTimed || isFollowed || isStrict)) return false
+    const { isTimed, isFollowed, isStrict, isOnlyLookingUp } = this.plan
+    if (isTest || isOnlyLookingUp || !(isTimed || isFollowed || isStrict)) return false
     const waitMs = Math.min(this.#quietMsMax, isStrict ? Infinity : JUMP_WAIT_MS)
     return Math.max(0, this.fetches.atEndMs - arrivedMs) < waitMs
   }

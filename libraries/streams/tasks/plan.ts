@@ -65,13 +65,10 @@ export interface InputPlan {
   readonly isFollowed: boolean
   /** Whether some operator depends on its clock, so that a jump into the future is judged. */
   readonly hasOutliers: boolean
-  /**
-   * Whether two records can disprove a past time. In a stream with lookups, but without windows or
-   * timers, it takes a long run, or a punctual record before delayed ones would miss its row.
-   */
-  readonly isJudged: boolean
   /** Whether it is a stream whose records look up rows. */
   readonly isLookingUp: boolean
+  /** Whether no window or timer depends on the time of such a stream. */
+  readonly isOnlyLookingUp: boolean
   /** A step in time up to this size is no jump, because the first timed operators all accept it. */
   readonly jumpMs: number
   readonly eventMsAt: TimeMapping
@@ -251,7 +248,6 @@ function inputPlanner(
     })
     const hasOrder = !first.source!.isOwn && (!isUnordered(first) || isTimed)
     const isLookingUp = nodes.some((node) => beforeLookups.has(node)) && !isRow(topic)
-    const isOnlyLookingUp = isLookingUp && !isTimed && !isFollowed
     return {
       nodes,
       lane: stageOf(first).lane,
@@ -268,8 +264,8 @@ function inputPlanner(
       lookups,
       hasRemoteLookup: lookups.some((node) => flow.partOf(node) !== flow.partOf(first)),
       hasOutliers: hasOrder && (isFollowed || nodes.some(flow.needsOrder)),
-      isJudged: hasOrder && !isOnlyLookingUp && !isUnordered(first),
       isLookingUp,
+      isOnlyLookingUp: isLookingUp && !isTimed && !isFollowed,
       jumpMs: Math.max(JUMP_MS, graceMsOf(flow, nodes)),
       isTimed,
       isFollowed,

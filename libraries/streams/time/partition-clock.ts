@@ -4,8 +4,7 @@
  *
  * A time that is ahead of the wall clock never moves the clock. Any other time does, unless it is
  * a jump, more than `jumpMs` ahead of the clock, from which the records that follow it return.
- * These are its witnesses. A stream with lookups, but without windows or timers, accepts a jump
- * unless a long run of records returns from it.
+ * These are its witnesses.
  */
 import { assert } from '../../../base/assert.ts'
 import type { EventMs, ProgressMs, WallMs } from './stamp.ts'
@@ -82,20 +81,6 @@ export function judge(
     return judge(clockMs, lowest.timeMs, jumpMs, (index) => witnessAt(lowest.at + 1 + index))
   }
   return { timeMs, isFinal: true }
-}
-
-/** Whether many witnesses in a row are before a time. Returns undefined if they run out first. */
-export function hasRunBefore(timeMs: number, witnessAt: WitnessAt): boolean | undefined {
-  let [runLength, sizeBytes] = [0, 0]
-  for (let at = 0; at - runLength <= CONFIRMATIONS && sizeBytes < WITNESS_BYTES_MAX; at++) {
-    const witness = witnessAt(at)
-    if (witness === undefined) return undefined
-    sizeBytes += witness.sizeBytes
-    if (witness.timeMs < 0) continue
-    runLength = witness.timeMs < timeMs ? runLength + 1 : 0
-    if (runLength === CONFIRMATIONS) return true
-  }
-  return false
 }
 
 /**
