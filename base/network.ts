@@ -123,5 +123,6 @@ export interface SharedBlocks {
 export interface NetworkThreadsPort extends SharedBlocks {
   /** Sets how many threads take new connections. With undefined, the machine decides. */
   limit(wanted: () => number | undefined): void
+  /** After the limit is lowered, the last threads are listed only while they have sockets. */
   loads(): readonly ThreadLoad[]
 }

@@ -220,7 +220,9 @@ describe('base/real/threads/network-threads', () => {
       assert.deepEqual(socketCounts(threads), counts)
     }
     for (const socket of sockets) socket.destroy()
-    await until('no socket is left', () => socketCounts(threads).join() === '0,0')
+    await until('no thread is listed', () => socketCounts(threads).length === 0)
+    threads.limit(() => 1)
+    assert.deepEqual(socketCounts(threads), [0])
     await listener.close()
     await threads.close()
   })

@@ -134,7 +134,9 @@ export class NetworkThreads implements Sockets, NetworkThreadsPort {
   }
 
   loads(): ThreadLoad[] {
-    return this.#threads.map(({ worker, sockets }) => {
+    const lastUsed = this.#threads.findLastIndex(({ sockets }) => sockets.size > 0)
+    const count = Math.max(lastUsed + 1, threadCountOf(this.#wanted(), this.#machine))
+    return this.#threads.slice(0, count).map(({ worker, sockets }) => {
       const { active, idle } = worker.performance.eventLoopUtilization()
       return { socketCount: sockets.size, activeMs: active, idleMs: idle }
     })
