@@ -497,6 +497,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       if (!admission.adds && this.lateRequests.rejects(shard.partition, `${producerId}`, context)) {
         return NOT_COORDINATOR
       }
+      this.skipped.onCommit(groupId, () => groups.committed(groupId))
       return shard.perform<number | PartitionError[][]>(
         (state) => state.commitInTransaction(commit, request.topics, transaction),
         (error) => error,
@@ -517,6 +518,8 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     const generationId = request.generationIdOrMemberEpoch
     const admit = this.#admission.commit(context, groupId)
     const commit = { groupId, memberId, groupInstanceId, generationId, retentionTimeMs, admit }
+    const { state } = shard
+    if (state !== undefined) this.skipped.onCommit(groupId, () => state.committed(groupId))
     return shard.perform<number | PartitionError[][]>(
       (groups) => groups.commit(commit, request.topics, context.apiVersion),
       (error) => error,
@@ -574,8 +577,8 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       return result
     }, reject)
     const skips = await fetch?.skipDeletedRecords(this.#logStartOffsets, movesStored)
-    // A lag exporter also asks for the offsets of groups that have been retired.
-    if (skips !== undefined && hasMembers) this.skipped.add(groupId, skips)
+    if (hasMembers) this.skipped.add(groupId, skips ?? [])
+    else this.skipped.offer(groupId, skips ?? [])
     return fetched
   }
 

@@ -53,6 +53,13 @@ describe('kafka/coordinator/group/offset-fetch', () => {
         assert.deepEqual(await fetch(asker), isRaised ? raised : before)
         assert.equal((await fetch('tool')).committedOffset, stored)
         assert.deepEqual(w.coordinator.skipped.take('group'), [], 'the group has no members')
+        // A consumer that assigns its partitions by hand shows itself only by its commit.
+        partitions[0]!.committedOffset = 7
+        const skip = { topic: 'orders', partition: 0, offset: stored, startOffset: logStartOffset }
+        for (const expected of [isRaised ? [skip] : [], []]) {
+          await w.complete(w.coordinator.offsetCommit(context(9), commit))
+          assert.deepEqual(w.coordinator.skipped.take('group'), expected)
+        }
       }),
     )
   })
