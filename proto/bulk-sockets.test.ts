@@ -1,15 +1,18 @@
 import assert from 'node:assert/strict'
 import { connect, createServer, type Socket } from 'node:net'
+import type { Clock } from '../base/clock.ts'
 import { realClock } from '../base/real/clock.ts'
 import type { Sockets } from '../base/real/sockets.ts'
 import { NetworkThreads } from '../base/real/threads/network-threads.ts'
 import type { RpcError, RpcPeer, RpcService } from '../base/rpc.ts'
+import { SimLogger } from '../base/sim/logger.ts'
 import { SimRandom } from '../base/sim/random.ts'
 import { realDriver } from '../base/testing/driver.ts'
 import { describeSockets } from '../base/testing/network-threads.ts'
 import { rpcSuite } from '../base/testing/rpc-suite.ts'
 import { seeds } from '../base/testing/test-run.ts'
 import { until } from '../base/testing/until.ts'
+import { RETRY_AFTER_MS } from './bulk-sockets.ts'
 import { FrameReader } from './frame-reader.ts'
 import { CONNECTION_LIMITS } from './listener.ts'
 import { GrpcRpc, type GrpcRpcOptions } from './rpc.ts'
@@ -177,6 +180,36 @@ describeSockets('proto/bulk-sockets', (sockets) => {
       },
       (first) => first !== 'O',
     ))
+
+  it('logs the fallback to gRPC, and returns to the socket once the peer takes it', () => {
+    const logger = new SimLogger()
+    const clock: Clock = {
+      ...realClock,
+      after: (waitMs, run) => realClock.after(waitMs === RETRY_AFTER_MS ? 10 : waitMs, run),
+    }
+    let isAdmitted = false
+    return withLink(
+      [newRpc({ clock, logger }), newRpc()],
+      async (peer, { firsts }) => {
+        const events = () => logger.lines.map(({ fields }) => fields['event'])
+        assert.equal(await ask(peer), 'unavailable')
+        const seen = new Set<string>()
+        const onMessage = () => void seen.add('message')
+        const onClose = () => void seen.add('close')
+        peer.stream('test/stream', { onMessage, onDrain() {}, onClose }).send(Buffer.from('x'))
+        await until('it has tried again', () => seen.has('message') && firsts.length > 4)
+        assert.ok(!seen.has('close'), 'a failed attempt disturbs no stream')
+        assert.deepEqual(events(), ['peer.socket_failed'])
+        isAdmitted = true
+        await until('the stream on gRPC is closed', () => seen.has('close'))
+        const count = firsts.length
+        assert.equal(await ask(peer), 'undefined x')
+        assert.equal(firsts.length, count)
+        assert.deepEqual(events(), ['peer.socket_failed', 'peer.socket_restored'])
+      },
+      (first) => isAdmitted || first !== 'O',
+    )
+  })
 
   it('accepts no plaintext on a node that requires TLS', () =>
     withLink([newRpc(), secureRpc()], async (peer) => {

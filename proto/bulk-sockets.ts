@@ -4,12 +4,14 @@
  * connection is not for gRPC, and whose last byte says whether TLS follows.
  *
  * A peer that accepts the connection but not the preface is reached over gRPC instead. That covers
- * HTTP/2 proxies, and TLS settings that differ.
+ * HTTP/2 proxies, and TLS settings that differ. A peer that is only slow looks the same, so the
+ * client keeps trying with a connection that no stream depends on.
  */
 import { X509Certificate } from 'node:crypto'
 import { connect, type Socket } from 'node:net'
 import { type Address, hostPort } from '../base/address.ts'
-import type { Clock } from '../base/clock.ts'
+import type { Clock, Timer } from '../base/clock.ts'
+import type { Logger } from '../base/logger.ts'
 import { connectionOf } from '../base/real/connection.ts'
 import { realNames } from '../base/real/names.ts'
 import type { OpenSocket, SocketHandle, Sockets } from '../base/real/sockets.ts'
@@ -25,10 +27,12 @@ const PLAIN_PREFACE = 'ODRADEK/1 P'
 const TLS_PREFACE = 'ODRADEK/1 T'
 const REJECTED_MESSAGE_BYTES_MAX = 16_384
 export const PREFACE_START = PLAIN_PREFACE.charCodeAt(0)
+export const RETRY_AFTER_MS = 60_000
 
 export interface BulkClientDeps {
   readonly clock: Clock
   readonly sockets: Sockets
+  readonly logger: Logger
   readonly address: Address
   readonly certificates: LinkCertificates | undefined
 }
@@ -36,8 +40,11 @@ export interface BulkClientDeps {
 export class BulkClient {
   /** The peer does not take these sockets. */
   isRejected = false
+  /** Called when the peer takes them again. */
+  onRestored = (): void => {}
   readonly #deps: BulkClientDeps
   #connection: SocketConnection | undefined = undefined
+  #retry: Timer | undefined = undefined
 
   constructor(deps: BulkClientDeps) {
     this.#deps = deps
@@ -49,16 +56,38 @@ export class BulkClient {
   }
 
   #connect(): SocketConnection {
-    const { clock, sockets, address, certificates } = this.#deps
+    const { clock, sockets, logger, address, certificates } = this.#deps
+    const remote = hostPort(address)
     let hasConnected = false
     const connection = new SocketConnection({
       clock,
-      remote: hostPort(address),
+      remote,
       messageBytesMax: RPC_RESPONSE_BYTES_MAX,
-      onClosed: (wasReady) => {
+      onReady: () => {
+        if (!this.isRejected) return
+        this.isRejected = false
+        logger.info('Replication from a node uses a socket again, instead of gRPC', {
+          event: 'peer.socket_restored',
+          address: remote,
+        })
+        this.onRestored()
+      },
+      onClosed: (wasReady, error) => {
         this.#connection = undefined
-        this.isRejected = hasConnected && !wasReady
         handle.destroy()
+        if (error.code === 'cancelled') return
+        if (hasConnected && !wasReady && !this.isRejected) {
+          this.isRejected = true
+          logger.info('Replication from a node falls back to gRPC, which takes more CPU time', {
+            event: 'peer.socket_failed',
+            address: remote,
+            error: error.message,
+          })
+        }
+        if (!this.isRejected) return
+        this.#retry = clock.after(RETRY_AFTER_MS, () => {
+          this.#connection = this.#connect()
+        })
       },
     })
     const { host, port } = address
@@ -90,6 +119,7 @@ export class BulkClient {
   }
 
   close(): void {
+    this.#retry?.cancel()
     this.#connection?.close(new RpcError('cancelled', hostPort(this.#deps.address)))
   }
 }

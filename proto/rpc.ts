@@ -97,7 +97,7 @@ export interface GrpcRpcOptions {
   readonly versions?: TlsVersions
   /** Also allows plaintext connections to and from nodes that have no certificates. */
   readonly takesPlain?: boolean
-  /** Receives warnings about rejected peers. */
+  /** Receives the reports of rejected peers, and of links that fall back to gRPC. */
   readonly logger?: Logger
   readonly limits?: ConnectionLimits
   /** Where the sockets that carry records live. gRPC stays on this thread. */
@@ -239,6 +239,7 @@ export class GrpcRpc implements Rpc {
     const bulk = new BulkClient({
       sockets: this.#sockets,
       clock: this.#clock,
+      logger: this.#logger,
       address: options,
       certificates: this.#certificates,
     })
@@ -371,6 +372,8 @@ class GrpcPeer implements RpcPeer {
   readonly #bulkMethods: ReadonlySet<string>
   readonly #sockets = new ChannelSockets()
   readonly #streams = new Set<GrpcStream>()
+  /** The streams that carry records, and have fallen back to gRPC. */
+  readonly #fallbacks = new Set<GrpcStream>()
   readonly #calls = new Set<grpc.ClientUnaryCall>()
 
   constructor(deps: PeerDeps, options: grpc.ChannelOptions) {
@@ -379,6 +382,10 @@ class GrpcPeer implements RpcPeer {
     this.#paths = new Map(deps.methods.map(({ name }) => [name, grpcPath(name)]))
     this.#refusal = deps.refusal
     this.#bulk = deps.bulk
+    // Their owners open them again, as after any lost connection.
+    this.#bulk.onRestored = () => {
+      for (const stream of [...this.#fallbacks]) stream.cancel()
+    }
     this.#bulkMethods = bulkMethodsOf(deps.methods)
     this.#pingTimeout = deps.pingTimeout
     this.#client = new grpc.Client(deps.target, this.#sockets.watch(deps.credentials), {
@@ -392,13 +399,13 @@ class GrpcPeer implements RpcPeer {
   }
 
   stream(method: string, handler: RpcStreamHandler): RpcStream {
-    const isBulk = this.#bulkMethods.has(method) && !this.#bulk.isRejected
-    if (isBulk) return this.#bulk.stream(method, handler)
+    const isBulk = this.#bulkMethods.has(method)
+    if (isBulk && !this.#bulk.isRejected) return this.#bulk.stream(method, handler)
     const path = this.#path(method)
     const call = this.#client.makeBidiStreamRequest(path, this.#pingTimeout.serialize, passThrough)
     const deps = {
       clock: this.#clock,
-      owner: this.#streams,
+      owner: isBulk ? this.#fallbacks : this.#streams,
       remote: this.#remote,
       identity: () => identityOf(call.getAuthContext()),
     }
@@ -437,7 +444,7 @@ class GrpcPeer implements RpcPeer {
   }
 
   close(): void {
-    for (const stream of [...this.#streams]) stream.cancel()
+    for (const stream of [...this.#streams, ...this.#fallbacks]) stream.cancel()
     for (const call of this.#calls) call.cancel()
     this.#bulk.close()
     this.#client.close()

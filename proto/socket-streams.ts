@@ -58,7 +58,8 @@ export interface ConnectionDeps {
   /** Only a server has one. */
   readonly service?: Pick<RpcService, 'onStream'>
   /** `wasReady` is false if the other side never showed that it speaks this protocol. */
-  onClosed(wasReady: boolean): void
+  onClosed(wasReady: boolean, error: RpcError): void
+  onReady?(): void
 }
 
 const UNATTACHED: RpcStreamHandler = { onMessage() {}, onDrain() {}, onClose() {} }
@@ -173,6 +174,7 @@ export class SocketConnection implements ConnectionHandler, Receiver {
     this.#early = []
     this.#earlyBytes = 0
     if (!this.isCongested) this.onDrain()
+    this.#deps.onReady?.()
   }
 
   open(method: string, handler: RpcStreamHandler): RpcStream {
@@ -310,6 +312,6 @@ export class SocketConnection implements ConnectionHandler, Receiver {
     this.#timer.cancel()
     this.#socket?.destroy()
     for (const stream of [...this.#streams.values()]) this.#closeStream(stream, error)
-    this.#deps.onClosed(wasReady)
+    this.#deps.onClosed(wasReady, error)
   }
 }
