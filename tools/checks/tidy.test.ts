@@ -52,6 +52,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['storage/log/compaction/key-map.ts', 'node:crypto', 'a hash: pure'],
   ['base/wire/', 'node:buffer', 'isUtf8: pure'],
   ['base/json-projection.ts', 'node:buffer', 'isUtf8: pure'],
+  ['libraries/schemas/json/validate.test.ts', 'globalThis', 'forbids generated code'],
   ['base/wire/testing/golden.ts', 'node:fs', 'reads test data'],
   ['proto/load.ts', 'node:module node:url', 'loads the .proto files when they are first needed'],
   ['base/security/scram.ts', 'node:crypto', 'digests: pure'],

@@ -322,4 +322,21 @@ describe('schemas/json/validate', () => {
       '\0\0\0\0\x01{"a":{"size":13}}',
     )
   })
+
+  it('validates under --disallow-code-generation-from-strings', () => {
+    const schema = parseSchema({ format: 'JSON', text: '{"required":["a"]}', imports: [] })
+    const writer = { id: 1, schema }
+    const allowed = Function
+    globalThis.Function = new Proxy(allowed, {
+      construct() {
+        throw new EvalError('Code generation from strings disallowed for this context')
+      },
+    })
+    try {
+      assert.equal(serialize(writer, { a: 1 }, NATIVE).toString(), '\0\0\0\0\x01{"a":1}')
+      assert.throws(() => serialize(writer, {}, NATIVE), /the required property "a" is missing/)
+    } finally {
+      globalThis.Function = allowed
+    }
+  })
 })

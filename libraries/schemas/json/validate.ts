@@ -183,14 +183,19 @@ export class Validator {
 
   /** Whether a document is valid, and `isPlainJson` holds for it. This is the fast path. */
   acceptsPlain(document: unknown): boolean {
-    this.#accept ??= acceptorOf(this.#root, {
-      references: this.#references,
-      hasJunctions: this.#junctionsOf().size > 0,
-      ruleOf: (node) => this.#ruleOf(node),
-    })
     this.#isExplaining = false
     try {
+      this.#accept ??= acceptorOf(this.#root, {
+        references: this.#references,
+        hasJunctions: this.#junctionsOf().size > 0,
+        ruleOf: (node) => this.#ruleOf(node),
+      })
       return this.#accept(document, 0)
+    } catch (error) {
+      if (!(error instanceof EvalError)) throw error
+      // The process may not generate code, so the rules check every document.
+      this.#accept = () => false
+      return false
     } finally {
       this.#endPass()
     }
