@@ -68,20 +68,23 @@ describe('odradek/queue with outcomes', () => {
     const options = { brokers: nodes.bootstrap, partitions: 1, log() {} }
     await using mails = queue('mails', string, { ...options, result: json() })
     await using texts = queue('texts', string, { ...options, result: string })
-    await Promise.all([mails.work({}, () => {}), texts.work({}, () => undefined as never)])
+    await mails.work({}, () => {})
+    await texts.work({}, (job) => (job === '' ? job : (undefined as never)))
     const outcome = await mails.outcome((await mails.add('a')).id)
     assert.deepEqual(outcome, { status: 'completed', result: undefined })
     assert.equal((await texts.outcome((await texts.add('a')).id)).status, 'failed')
+    const empty = await texts.outcome((await texts.add('')).id)
+    assert.deepEqual(empty, { status: 'completed', result: '' })
   })
 
-  it('reports the true status from a worker that has not declared its result yet', async () => {
+  it('invents no result for a worker that has not declared its codec yet', async () => {
     await using nodes = await startCluster({ nodes: 1, settings: QUICK_SETTINGS })
     const options = { brokers: nodes.bootstrap, partitions: 1, log() {} }
     await using web = queue('mails', string, { ...options, result: string })
     await using old = queue('mails', string, options)
     const [good, bad] = [await web.add('good'), await web.add('bad')]
     await old.work({}, (job) => (job === 'bad' ? Promise.reject(new Reject('no good')) : 1))
-    assert.deepEqual(await web.outcome(good.id), { status: 'completed', result: undefined })
+    await assert.rejects(web.outcome(good.id), { code: 'conflict', message: /has completed, but/ })
     assert.deepEqual(await web.outcome(bad.id), { status: 'failed', error: 'no good' })
   })
 

@@ -23,7 +23,7 @@ import { type Host, hostOf } from '../client/options/host.ts'
 import { interruptibly } from '../client/options/signals.ts'
 import { type Parent, parentOf } from '../client/parent.ts'
 import type { ProducerRecord } from '../client/producer.ts'
-import { type Codec, jobCodecOf, whenReady } from '../client/topics/codec.ts'
+import { type Codec, isPlainJson, jobCodecOf, whenReady } from '../client/topics/codec.ts'
 import { checkTopicName } from '../client/topics/topic.ts'
 import type { Client } from '../client/types.ts'
 import { Adder } from './adder.ts'
@@ -211,7 +211,13 @@ class TopicQueue<T> implements Queue<T> {
     const { status, value } = await waiter.wait(id, signal)
     if (status === FAILED) return { status: 'failed', error: value!.toString() }
     if (status !== COMPLETED) return { status: 'cancelled' }
-    if (value === null) return { status: 'completed', result: undefined }
+    if (value === null) {
+      const text =
+        `job ${id} of queue ${this.name} has completed, but its worker has stored no result; ` +
+        "declare the option result in the worker's queue too"
+      throw new UserError(text, 1, { code: 'conflict' })
+    }
+    if (value.length === 0 && isPlainJson(codec)) return { status: 'completed', result: undefined }
     const decode = () => decodeJob(codec, { value, headers: [] })
     const report = (line: string) => this.#host.log(line, { event: 'queue.codec_waiting' })
     const decoded = await whenReady(decode, () => !this.#isClosed && !signal?.aborted, report)

@@ -77,6 +77,8 @@ const OVERDUE_MS = 1000
 const UNSTARTED: Release = { delayMs: 0, isPostponed: true }
 const GIVEN_BACK = { isCompleted: false, outcome: 'release', release: UNSTARTED } as const
 const UNSETTLED = { isCompleted: false, outcome: undefined } as const
+/** JSON has no `undefined`, and a null result means that the worker has no codec. */
+const NOTHING = new Uint8Array()
 
 export class QueueWorker<T> {
   /** Resolves when the worker is closed, and rejects if it stops because of an error. */
@@ -400,8 +402,8 @@ export class QueueWorker<T> {
     const codec = this.#deps.resultCodec
     let value: Uint8Array | null
     try {
-      const isEmpty = codec === undefined || (returned === undefined && isPlainJson(codec))
-      value = isEmpty ? null : codec.encode(returned)
+      if (codec === undefined) value = null
+      else value = returned === undefined && isPlainJson(codec) ? NOTHING : codec.encode(returned)
     } catch (error) {
       return this.#giveUp(delivery, `cannot encode the result: ${messageOf(error)}`)
     }
