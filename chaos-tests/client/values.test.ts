@@ -7,7 +7,11 @@ import { shortOrLong } from '../../base/testing/test-run.ts'
 import { bufferOf } from '../../base/wire/batch/new-value.ts'
 import { csvLinesOf } from '../../cli/records/csv-lines.ts'
 import { fieldReader } from '../../cli/records/record-fields.ts'
-import { handling } from '../../libraries/client/consume/handled-value.ts'
+import {
+  handling,
+  handlingAll,
+  withHandledDigits,
+} from '../../libraries/client/consume/handled-value.ts'
 import { senderOf } from '../../libraries/client/produce/sender.ts'
 import { ByteWriter } from '../../libraries/schemas/bytes.ts'
 import { parseSchema } from '../../libraries/schemas/formats.ts'
@@ -215,4 +219,18 @@ describe('a number', () => {
       assert.ok(passed > 0)
     })
   }
+
+  it('does not get the digits of another record of its batch', () => {
+    const copied = (...texts: string[]) => {
+      const { value: codec } = input!
+      const records = texts.map((text) => ({ value: codec.decode(Buffer.from(`{"n":${text}}`)) }))
+      const send = ({ value }: { value: Row }) => `${codec.encode(withHandledDigits(copy(value)))}`
+      return handlingAll(records, () => records.map((one) => send(one).slice('{"n":'.length, -1)))
+    }
+    const [five, long] = ['5.000000000000000001', '1234567.123456789012345678']
+    assert.deepEqual(copied(five, long, five, long), [five, long, five, long])
+    assert.deepEqual(copied('5', five, long), ['5', '5', long])
+    assert.deepEqual(copied('5.000000000000000000', five), ['5', '5'])
+    assert.deepEqual(copied(long, `${long}9`), ['1234567.123456789', '1234567.123456789'])
+  })
 })

@@ -1,6 +1,6 @@
 /** Lets a copy that a handler sends keep the long decimals of the handler's record or job. */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { collectDigits, inheritDigits, mayHaveDigits } from '../topics/decimals.ts'
+import { digitsOfBatch, inheritDigits, mayHaveDigits } from '../topics/decimals.ts'
 
 type Valued = { readonly value: unknown }
 
@@ -12,8 +12,7 @@ export function handling<T>(value: unknown, handle: () => T): T {
 
 export function handlingAll<T>(records: readonly (Valued | undefined)[], handle: () => T): T {
   if (!mayHaveDigits()) return handle()
-  const values = records.map((one) => one?.value)
-  return storage.run(collectDigits([values], undefined, values), handle)
+  return storage.run(digitsOfBatch(records.map((one) => one?.value)), handle)
 }
 
 export function withHandledDigits<T>(copy: T): T {

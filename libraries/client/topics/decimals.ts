@@ -104,6 +104,18 @@ class Collection implements Source {
     for (const [key, text] of source.spellings()) this.#spellings.set(key, text)
   }
 
+  /** Forgets each spelling that a copy of `part` would take from another value. */
+  dropForeign(part: unknown, path: readonly string[] = [], outer: readonly object[] = []): void {
+    if (!isObject(part) || ArrayBuffer.isView(part) || outer.includes(part)) return
+    const parents = [...outer, part]
+    for (const [name, one] of Object.entries(part)) {
+      if (isObject(one)) this.dropForeign(one, [...path, name], parents)
+      const text = typeof one === 'number' && this.digitsOf(one, [name])
+      if (text && text !== digitsOf(one, [...path, name], parents))
+        this.#spellings.delete(looseKeyOf(one, name))
+    }
+  }
+
   /** Whenever the collection has doubled, returns a copy with only the numbers of `value`. */
   trimmedTo(value: object): Collection {
     if (this.#spellings.size <= this.#sizeMax) return this
@@ -209,6 +221,17 @@ export function collectDigits<T>(result: T, before: unknown, added: unknown): T 
   for (const source of sources) if (source !== collection) collection.add(source)
   Sources.set(result, [collection.trimmedTo(result)])
   return result
+}
+
+/**
+ * Returns an object with the digits of a batch, for the copies of its values. A copy does not show
+ * which value it is from, so a number that the values spell differently is rounded.
+ */
+export function digitsOfBatch(values: readonly unknown[]): object {
+  const batch = collectDigits([values], undefined, values)
+  const collection = Sources.of(batch)?.[0]
+  if (collection instanceof Collection) for (const value of values) collection.dropForeign(value)
+  return batch
 }
 
 /** Encodes as if no value had digits, for hashes that must not depend on where a value is from. */
