@@ -172,6 +172,19 @@ describe('operations/apply', function () {
     assert.match(stdout, /^[^\n]*is registered[^\n]*\n$/)
   })
 
+  it('does not pass a health check that the user may not make', async () => {
+    const users = `users:
+      guest: {}
+      monitor: { grants: [{ allow: [describe], resource: cluster }] }`
+    assert.equal((await apply(users, '--yes')).code, 0)
+    const health = (user: string) =>
+      odradek(`cluster health --exit-when-healthy --command-config ${as(user).configFile}`)
+    const { code, err } = await health('guest')
+    assert.equal(code, 6)
+    assert.match(err, /Describe on the cluster/)
+    assert.equal((await health('monitor')).code, 0)
+  })
+
   it('exports a file that changes nothing', async () => {
     const { out } = await odradek('apply --export')
     const again = await apply(out, '--dry-run --prune')

@@ -286,7 +286,11 @@ async function watchHealth(cluster: Cluster, format: Format, options: WatchOptio
     const state = [summaryOf(health), ...keys].join('\n')
     if (state !== last) printHealth(health, format)
     last = state
-    if (health.isHealthy && (isOnce || options.exitWhenHealthy === true)) return
+    if (health.isHealthy && (isOnce || options.exitWhenHealthy === true)) {
+      if (idsOf(health.nodes, 'denied').length === 0) return
+      const text = 'cannot check the nodes; the user needs Describe on the cluster and all topics'
+      throw new UserError(text, EXIT.denied)
+    }
     if (isOnce) throw new UserError('the cluster is not healthy', EXIT.unhealthy)
     await cluster.pause(WATCH_MS)
   }
