@@ -94,10 +94,7 @@ export function expectedOf(
   const reference = new Interpreter(build)
   const plans = plansOf(app('model', build).flow)
   reference.wallClockMs = START_MS
-  const inputs = new Map(plans.flatMap(({ inputs }) => [...inputs]))
-  reference.isJudged = (topic) =>
-    !!inputs.get(topic)?.hasOutliers && !inputs.get(topic)!.isUnordered
-  reference.isLookingUp = (topic) => inputs.get(topic)?.isLookingUp === true
+  reference.plans = new Map(plans.flatMap(({ inputs }) => [...inputs]))
   const input = distort(
     inputOf(program, random.split('input'), partitions, mayBeQuiet),
     program,
@@ -132,9 +129,9 @@ export async function playModel(seed: number): Promise<Program> {
   const [partitions, instances] = [random.between(1, 3), random.between(1, 3)]
   const picked = random.pick(MODES)
   const times = random.split('times')
-  const expected = expectedOf(random, seed, partitions, true, (sane, program, { isJudged }) => {
+  const expected = expectedOf(random, seed, partitions, true, (sane, program, { plans }) => {
     if (!times.chance(0.5)) return sane
-    return withWrongTimes(sane, program, times, picked !== 'live', isJudged)
+    return withWrongTimes(sane, program, times, picked, plans)
   })
   const { program, input } = expected
   // The rows of a table with `time` take effect before they are written, unless they are a backlog.

@@ -16,6 +16,7 @@
  *    follows it as further steps, in order, before anything else.
  */
 import type { Builder } from '../../../libraries/streams/app.ts'
+import type { InputPlan } from '../../../libraries/streams/tasks/plan.ts'
 import type { Flow, Timed, Vertex } from './reference-graph.ts'
 import { Stream, Table } from './reference-operators.ts'
 
@@ -77,9 +78,8 @@ export class Interpreter implements Flow {
   failureCount = 0
   hasFailedJoin = false
   wallClockMs = Infinity
-  /** Whether a past time can be an outlier in a topic. */
-  isJudged = (_topic: string) => false
-  isLookingUp = (_topic: string) => false
+  /** Tells which topics have outliers, and which have records that look up rows. */
+  plans: ReadonlyMap<string, InputPlan> = new Map()
   readonly #sources = new Map<string, Source>()
   /** The topics of the tables with `time`. */
   readonly #unordered = new Set<string>()
@@ -122,8 +122,9 @@ export class Interpreter implements Flow {
         .filter((one) => one.topic === topic && one.partition === partition)
         .map(({ timestampMs }) => timestampMs)
       const from = timesMs.findIndex((ms) => ms <= this.wallClockMs + JUMP_MS)
-      const isPlaced = from === 0 || (from > 0 && clockMs === 0 && this.isLookingUp(topic))
-      const judged = timesMs.slice(from, this.isJudged(topic) ? undefined : from + 1)
+      const { isLookingUp, hasOutliers, isUnordered } = this.plans.get(topic) ?? {}
+      const isPlaced = from === 0 || (from > 0 && clockMs === 0 && isLookingUp)
+      const judged = timesMs.slice(from, hasOutliers && !isUnordered ? undefined : from + 1)
       reachedMs.set(name, isPlaced ? placeOf(clockMs, judged) : clockMs)
       return { ...record, placeMs: reachedMs.get(name)! }
     })
