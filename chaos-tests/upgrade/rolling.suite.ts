@@ -5,6 +5,7 @@ import { readFileSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { freePorts } from '../../base/testing/free-ports.ts'
 import { skip } from '../../base/testing/skip.ts'
+import { shortOrLong } from '../../base/testing/test-run.ts'
 import { until } from '../../base/testing/until.ts'
 import { connect, json, string, topic } from '../../libraries/client/client.ts'
 import { certifiedLinks } from '../../proto/testing/certificates.ts'
@@ -247,7 +248,10 @@ describe('chaos-tests/upgrade: real processes', function () {
     }
   })
 
-  for (const release of RELEASES.filter((one) => !PEER_RELEASES.includes(one))) {
+  // Each release takes minutes to build. `upgrade.slow.test.ts` opens the data of all of them.
+  const older = RELEASES.filter((one) => !PEER_RELEASES.includes(one))
+  const builtAnyway = older.filter(({ name }) => name === '0.2.0' || name === '0.7.0')
+  for (const release of shortOrLong(builtAnyway, older)) {
     it(`reports a peer that runs ${release.name}`, async function () {
       const node = (await start(this, release)).group.nodes[0]!
       await node.stop()
