@@ -89,6 +89,16 @@ describe('cli/apply: the file and its plan', () => {
     assert.deepEqual(names({ ...denial, pattern: 'literal' }), ['literal a.*'])
   })
 
+  it('lets nobody read a prefix of topics by inspecting it', () => {
+    const readBy = (inspect: string) =>
+      aclsOfGrant('User:a', { inspect })
+        .map(aclWords)
+        .flatMap((it) => (it.operation === 'read' ? it.name : []))
+    assert.deepEqual(readBy('a.b'), ['a.b.dlq', 'dlq.a.b'])
+    assert.deepEqual(readBy('a.*'), ['dlq.a.'])
+    assert.deepEqual(readBy('*'), ['dlq.'])
+  })
+
   it('exports any cluster as a file that changes nothing', async () => {
     const name = fc.constantFrom(
       'a',

@@ -20,6 +20,8 @@ interface Purpose {
   /** The further fields of the grant. Without a value, a field takes the purpose's, or is empty. */
   readonly fields: Readonly<Record<string, 'required' | 'same' | 'list'>>
   readonly needs: readonly Need[]
+  /** The name of a need that a prefix does not get, because it would cover the other topics too. */
+  readonly exact?: string
 }
 
 export const PURPOSES = {
@@ -61,8 +63,9 @@ export const PURPOSES = {
     ],
   },
   inspect: {
-    description: 'Count the jobs of a queue, and list its dead letters',
+    description: 'Count the jobs of a queue, and list its dead letters unless the name is a prefix',
     fields: { group: 'same' },
+    exact: 'NAME.dlq',
     needs: [
       ['topic', 'NAME', 'describe'],
       ['group', 'GROUP', 'describe', 'describeConfigs'],
@@ -114,12 +117,13 @@ export function aclsOfGrant(principal: string, grant: Grant): Acl[] {
   const purpose = PURPOSE_NAMES.find((name) => name in grant)
   if (purpose === undefined) return aclsOfPlain(principal, grant as PlainGrant)
   const given = grant as Readonly<Record<string, string | readonly string[]>>
-  const { fields, needs }: Purpose = PURPOSES[purpose]
+  const { fields, needs, exact }: Purpose = PURPOSES[purpose]
   return needs.flatMap(([resource, template, ...allow]) => {
     const [word] = /[A-Z]+/.exec(template)!
     const field = word.toLowerCase()
     const isOwn = word === 'NAME' || (fields[field] === 'same' && given[field] === undefined)
     return [given[isOwn ? purpose : field] ?? []].flat().flatMap((value) => {
+      if (template === exact && value.endsWith(WILDCARD)) return []
       // A prefix already covers whatever follows it.
       const name = value.endsWith(WILDCARD)
         ? template.slice(0, template.indexOf(word)) + value
