@@ -13,6 +13,7 @@ export function settingsFor(format: number): Record<string, string> {
   return {
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     'super.users': 'User:ANONYMOUS',
+    ...(format >= 7 && { 'log.retention.hours': '720' }),
   }
 }
 

@@ -28,9 +28,11 @@ async function fillMirror(node: FixtureNode): Promise<void> {
 }
 
 /** Call this after `fillServices`, whose backup it restores. */
-export async function fillLevelFive(node: FixtureNode): Promise<void> {
+export async function fillLevelFive(node: FixtureNode, format: number): Promise<void> {
   await fillMirror(node)
   const restored = ['--topic', 'parcels', '--as', 'returns', '--config', `${STRATEGY}=${BY_RECORD}`]
+  // The cluster has users, and also a listener without authentication.
+  if (format >= 7) restored.push('--allow-open')
   await command(node, 'backup', 'restore', ...restored, '--yes')
   await using reports = queueOf(node, 'reports')
   await reports.schedule('yearly', { ...NEW_YEAR, id: 'report' }, 'write')

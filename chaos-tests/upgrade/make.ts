@@ -18,6 +18,7 @@ import { contentsOf, fill, firstUserFor } from './contents.ts'
 import { Tap } from './exchange.ts'
 import { type Fixture, readFiles, writeFixture } from './fixture.ts'
 import { fillLevelFive } from './level-five.ts'
+import { fillLevelSeven } from './level-seven.ts'
 import { fillLevelSix } from './level-six.ts'
 import { clientOf, prepareNode } from './node.ts'
 import { fillServices } from './services.ts'
@@ -96,8 +97,9 @@ async function make(release: Release | undefined): Promise<Fixture> {
     await server.start()
     await fill(server.bootstrap, format)
     if (format >= 4) await fillServices(node)
-    if (format >= 5) await fillLevelFive(node)
+    if (format >= 5) await fillLevelFive(node, format)
     if (format >= 6) await fillLevelSix(node)
+    if (format >= 7) await fillLevelSeven(node)
     const writer = clientOf(tap.port)
     await makeTopics(writer)
     tap.isKeeping = true

@@ -11,6 +11,7 @@ import { contentsOf, expectFirstUser, runJobs } from './contents.ts'
 import { keyOf, meaningOf, requestOf, sendAgain } from './exchange.ts'
 import { FIXTURES, type Fixture, readFixture, writeFiles } from './fixture.ts'
 import { expectLevelFive } from './level-five.ts'
+import { expectLevelSeven } from './level-seven.ts'
 import { expectLevelSix } from './level-six.ts'
 import { clientOf, prepareNode } from './node.ts'
 import { expectRestore, expectServices } from './services.ts'
@@ -86,6 +87,7 @@ describe('chaos-tests/upgrade', () => {
             assert.deepEqual(await runJobs(brokers, ['new']), ['waiting', 'new'])
           if (fixture.format >= 5) await expectLevelFive(node)
           if (fixture.format >= 6) await expectLevelSix(node)
+          if (fixture.format >= 7) await expectLevelSeven(node)
           if (fixture.format >= 4) {
             await expectServices(node)
             await expectRestore(node)

@@ -5,14 +5,15 @@ export interface Release {
   readonly commit: string
   /**
    * 2 adds transactions, users, ACLs and quotas, 3 the journal and new kinds of group, 4 the tier,
-   * backups, schemas and the timers of queues, 5 mirrors and the claim of an object store, and 6
-   * the turns of a queue's keys and the times of first appends.
+   * backups, schemas and the timers of queues, 5 mirrors and the claim of an object store, 6 the
+   * turns of a queue's keys and the times of first appends, and 7 the outcomes and cancellations of
+   * jobs and the defaults that a broker declares.
    */
   readonly format: number
 }
 
 /** The format that the current code writes. */
-export const CURRENT_FORMAT = 6
+export const CURRENT_FORMAT = 7
 
 export const RELEASES: readonly Release[] = [
   { name: 'ce0105f', commit: 'ce0105f', format: 1 },
