@@ -171,7 +171,8 @@ export interface ClusterPort {
   /** Whether this node has given up its partitions on request. */
   readonly isDrained?: boolean
   features(): Features
-  health(): Promise<NodeHealth>
+  /** Includes the state of the partitions that Metadata hides from this client. */
+  health(mayDescribe: (topic: string) => boolean): Promise<NodeHealth>
   /** Starts moving a replica to another of this node's log directories. Returns an error code. */
   moveReplica(topic: string, index: number, directory: string): number
   /** Describes this node's log directories. A null `topics` means all topics. */

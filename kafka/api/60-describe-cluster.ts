@@ -66,6 +66,7 @@ async function healthOf({ broker: { cluster }, permissions }: HandlerContext) {
   if (!permissions.check('describe', 'cluster')) {
     return { health: { nodeId, errorCode: CLUSTER_AUTHORIZATION_FAILED, findings: [] } }
   }
-  const { warnings = [], ...found } = await cluster.health()
+  const mayDescribe = (topic: string) => permissions.allows('describe', 'topic', topic)
+  const { warnings = [], ...found } = await cluster.health(mayDescribe)
   return { health: { nodeId, ...found }, warnings }
 }

@@ -23,6 +23,7 @@ import { historyOf } from '../../kafka/metadata/quorum/rival-recoveries.ts'
 import type { PartitionLog } from '../../storage/log/partition-log.ts'
 import type { LogStore } from '../../storage/log/store/store.ts'
 import type { HealthMonitor } from '../health/monitor.ts'
+import { hiddenPartitionFindings } from '../health/rules/availability.ts'
 import { RELAY_LISTENER } from '../relay/exchange.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 
@@ -127,11 +128,12 @@ export class NodeCluster implements ClusterPort {
     }
   }
 
-  async health(): Promise<NodeHealth> {
+  async health(mayDescribe: (topic: string) => boolean): Promise<NodeHealth> {
     await this.#health.refresh()
     const { findings, counts } = this.#health.report()
-    const findingCount = Object.values(counts).reduce((sum, count) => sum + count)
-    return { findings, findingCount, warnings: this.#health.warnings() }
+    const hidden = hiddenPartitionFindings(this.#health.counts, mayDescribe)
+    const findingCount = Object.values(counts).reduce((sum, count) => sum + count, hidden.length)
+    return { findings: [...findings, ...hidden], findingCount, warnings: this.#health.warnings() }
   }
 
   moveReplica(topic: string, index: number, directory: string): number {

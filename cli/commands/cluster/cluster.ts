@@ -288,7 +288,7 @@ async function watchHealth(cluster: Cluster, format: Format, options: WatchOptio
     last = state
     if (health.isHealthy && (isOnce || options.exitWhenHealthy === true)) {
       if (idsOf(health.nodes, 'denied').length === 0) return
-      const text = 'cannot check the nodes; the user needs Describe on the cluster and all topics'
+      const text = 'cannot check the nodes; the user needs Describe on the cluster'
       throw new UserError(text, EXIT.denied)
     }
     if (isOnce) throw new UserError('the cluster is not healthy', EXIT.unhealthy)

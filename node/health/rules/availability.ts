@@ -65,6 +65,25 @@ export function availabilityFindings(
   return findings
 }
 
+/** A client finds these states in Metadata, but only for the topics that it may describe. */
+export function hiddenPartitionFindings(
+  { offline, underReplicated }: PartitionCounts,
+  isVisible: (topic: string) => boolean,
+) {
+  return Object.entries({ offline, 'under-replicated': underReplicated }).flatMap(([what, all]) => {
+    const { length } = all.filter(({ topic }) => !isVisible(topic))
+    if (length === 0) return []
+    return {
+      kind: `${what}-partitions`,
+      resource: 'cluster',
+      durationMs: 0,
+      offsets: '',
+      evidence: `Topics that you may not describe have ${counted(length, `${what} partition`)}.`,
+      action: 'Start the nodes that are down, and wait until their replicas have caught up.',
+    }
+  })
+}
+
 function nodeDown(node: number, isFenced: boolean, facts: AvailabilityFacts): Finding {
   const fenced = facts.isRunning(node) ? 'is fenced' : 'is down'
   return {
