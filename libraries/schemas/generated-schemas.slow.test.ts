@@ -115,9 +115,21 @@ describe('schemas/generated-schemas', () => {
       before = Buffer.from(encode(value))
       const [once, twice] = [Buffer.of(0), unknown].map((head) => Buffer.concat([head, ...tail]))
       assert.deepEqual(outcomeOf(text, once!), outcomeOf(text, twice!), text)
+      const [last, both] = [once!, twice!].map((one) => Buffer.concat([one, unknown.subarray(1)]))
+      assert.deepEqual(outcomeOf(text, last!), outcomeOf(text, both!), text)
     }
     const oneof = 'message M { oneof o { int32 a = 1; int32 b = 2; } }'
     assert.deepEqual(outcomeOf(oneof, Buffer.from('0008011002', 'hex')), { b: 2 })
+  })
+
+  it('does not read nested Protobuf messages exponentially often if each is out of order', () => {
+    const { decode } = codecOf('PROTOBUF', 'message M { optional int32 a = 1; optional M m = 2; }')
+    let [fields, value]: [number[], object] = [[], {}]
+    for (let depth = 0; depth < 30; depth++) {
+      fields = [0x12, fields.length, ...fields, 0x08, 1]
+      value = { a: 1, m: value }
+    }
+    for (let left = 200; left > 0; left--) assert.deepEqual(decode(Buffer.of(0, ...fields)), value)
   })
 
   it('merges the parts of a Protobuf message, and keeps the last member of a oneof', () => {

@@ -3,8 +3,7 @@
  *
  * Fields may come in any order and may repeat, so a message is decoded in two passes. The first
  * checks the tags, and notes where the values of each field are. The second converts the values in
- * the order of the schema. A decoder needs only one pass until it meets a message that is not in
- * that order.
+ * the order of the schema. One pass suffices for a message that is in that order.
  */
 import { ByteReader, floatIn, narrowed, VARINT_BYTES_MAX } from '../bytes.ts'
 import { type Data, objectReader, type ReadObject, type ReadPart } from '../objects.ts'
@@ -47,6 +46,11 @@ const NOTHING = Buffer.alloc(0)
 const ZEROS = Buffer.alloc(8)
 /** Fields with lower numbers are found in an array. */
 const LOW_NUMBERS = 32
+/**
+ * After a message that is out of order, its decoder uses two passes for this many records. Trying
+ * again within the record would read nested messages exponentially often.
+ */
+const TWO_PASS_RECORDS = 64
 
 /**
  * The notes of the first pass, in a stack that has a frame for each open message. A frame has a
@@ -55,7 +59,7 @@ const LOW_NUMBERS = 32
  * field is absent. Decoding calls no code of the program, so all decoders can share the stack.
  */
 const INITIAL_NOTES = new Int32Array(8192)
-const stack = { notes: INITIAL_NOTES, top: 1 }
+const stack = { notes: INITIAL_NOTES, top: 1, recordCount: 0 }
 const [START, END, NEXT, MARK_SIZE] = [0, 1, 2, 3]
 /** The first mark of a field also has the place of the last one. */
 const [LAST, HEAD_SIZE] = [3, 4]
@@ -122,7 +126,9 @@ export class MessageDecoder {
   readonly #fieldCount: number
   readonly #headerSize: number
   readonly #build: ReadObject
-  #readInOrder: ReadObject | undefined
+  readonly #readInOrder: ReadObject | undefined
+  /** The value of `stack.recordCount` from which one pass is tried again. */
+  #inOrderFrom = 0
 
   /** `writer` is the version of the message with which the bytes were written. */
   static of(message: Message, style: Style, writer: Message): MessageDecoder {
@@ -164,6 +170,7 @@ export class MessageDecoder {
   /** Skips unknown fields. An absent field is left out if it has presence, or else is zero. */
   decode(bytes: Buffer, start: number, depth: number): Data {
     const { top } = stack
+    if (depth === 0) stack.recordCount++
     try {
       return this.read(new ByteReader(bytes, start), depth)
     } finally {
@@ -176,20 +183,30 @@ export class MessageDecoder {
   read(input: ByteReader, depth: number): Data {
     if (depth > DEPTH_MAX) throw new Error(`the data has more than ${DEPTH_MAX} levels`)
     const { offset, end } = input
-    if (this.#readInOrder !== undefined) {
+    if (this.#readInOrder !== undefined && stack.recordCount >= this.#inOrderFrom) {
       const { top } = stack
       try {
         const data = this.#readInOrder(input, depth + 1)
-        if (input.offset === end) return data
+        if (input.offset === end || this.#skipsUnknown(input)) return data
       } catch {
         // The two passes report the error, unless a later occurrence replaces the bad value.
       }
-      this.#readInOrder = undefined
+      this.#inOrderFrom = stack.recordCount + TWO_PASS_RECORDS
       stack.top = top
       input.offset = offset
       input.end = end
     }
     return this.#readInAnyOrder(input, depth)
+  }
+
+  /** Whether only unknown fields are left, such as those that a later version has appended. */
+  #skipsUnknown(input: ByteReader): boolean {
+    while (input.offset < input.end) {
+      const tag = readTag(input)
+      if (this.#slots.has(tag >>> 3)) return false
+      skipValue(input, tag & 7)
+    }
+    return true
   }
 
   #readInAnyOrder(input: ByteReader, depth: number): Data {

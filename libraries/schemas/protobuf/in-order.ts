@@ -1,7 +1,7 @@
 /**
  * Reads the fields of a message in one pass, if they are in the order of the schema, as nearly
  * every writer puts them. Each reader takes its field if that comes next. Anything else, such as an
- * unknown or a repeated occurrence, remains in the input, which tells the caller to start over.
+ * unknown or a repeated occurrence, remains in the input for the caller.
  */
 import { type ByteReader, ByteWriter } from '../bytes.ts'
 import type { Data, ReadPart } from '../objects.ts'
