@@ -70,6 +70,19 @@ describe('JSON projection', () => {
     await fc.assert(property, { numRuns: shortOrLong(300, 10_000) })
   })
 
+  it('notices any byte at any place in a long string', () => {
+    const projection = new JsonProjection(isNeeded)
+    for (let byte = 0; byte < 256; byte++) {
+      for (let at = 258; at < 274; at++) {
+        assertAgrees(
+          projection,
+          Buffer.from(`{"b":"${'x'.repeat(267)}"}`).fill(byte, at, at + 1),
+          '"}',
+        )
+      }
+    }
+  })
+
   it('leaves an object to the parser if it is deep, or if there are too many names', () => {
     const projection = new JsonProjection(isNeeded)
     const reads = (text: string) => projection.read(Buffer.from(text))

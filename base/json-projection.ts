@@ -1,6 +1,6 @@
 /**
  * Finds the members that a reader needs in a JSON object, and only validates the others. It
- * allocates nothing, which makes it faster than `JSON.parse`. Characters are written as their
+ * allocates little, which makes it faster than `JSON.parse`. Characters are written as their
  * codes, because the bundler turns constants into variables, which are slower.
  */
 import { isUtf8 } from 'node:buffer'
@@ -12,9 +12,12 @@ const NAME_BYTES_MAX = 1024
 const DEPTH_MAX = 64
 /** A double holds any number of this many digits. */
 const DIGITS_MAX = 15
+/** Only a longer run of plain text is worth the DataView with which it is read in words. */
+const BYTEWISE_MAX = 256
 /** The position after text that is not JSON. No byte is there, so every later step fails too. */
 const INVALID = 0x2000_0000
 
+const IS_PLAIN = new Uint8Array(256).fill(1, 0x20, 0x80).with(0x22, 0).with(0x5c, 0)
 const ESCAPED = new Set(Buffer.from('"\\/bfnrt'))
 const HEX_DIGITS = new Set(Buffer.from('0123456789abcdefABCDEF'))
 const WORDS = [true, false, null].map((value) => ({ value, bytes: Buffer.from(String(value)) }))
@@ -205,8 +208,9 @@ export class JsonProjection {
     if (json[start] !== 0x22 /* " */) return INVALID
     this.#value = ''
     for (let at = start + 1, end = this.#end; at < end; at++) {
+      at = afterPlainText(json, at, end)
+      if (at === end) break
       const byte = json[at]!
-      if (byte > 0x22 /* " */ && byte < 0x80 && byte !== 0x5c /* \ */) continue
       if (byte === 0x22 /* " */) {
         const isTime =
           at > start + 5 && (json[start + 5] === 0x2d /* - */ || json[start + 3] === 0x3a) /* : */
@@ -236,6 +240,25 @@ export class JsonProjection {
       json[end + 1] === 0x2b /* + */ || json[end + 1] === 0x2d /* - */ ? end + 2 : end + 1,
     )
   }
+}
+
+/** Skips printable ASCII other than a quote or a backslash. It may stop up to three bytes early. */
+function afterPlainText(json: Buffer, start: number, end: number): number {
+  const last = Math.min(end, start + BYTEWISE_MAX)
+  for (let at = start; at < last; at++) if (IS_PLAIN[json[at]!] === 0) return at
+  return last < end ? afterPlainWords(json, last, end) : end
+}
+
+/** Tests four bytes at a time. A subtraction sets the high bit of a byte that is too small. */
+function afterPlainWords(json: Buffer, start: number, end: number): number {
+  const words = new DataView(json.buffer, json.byteOffset, end)
+  let at = start
+  for (; at + 4 <= end; at += 4) {
+    const word = words.getInt32(at, true)
+    const marks = ((word ^ 0x2222_2222) - 0x0101_0101) | ((word ^ 0x5c5c_5c5c) - 0x0101_0101)
+    if (((word | (word - 0x2020_2020) | marks) & 0x8080_8080) !== 0) break
+  }
+  return at
 }
 
 /** Reads a short number. Leaves out the sign, which has no effect on the type. */
