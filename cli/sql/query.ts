@@ -7,7 +7,7 @@ import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { topicSetting } from '../../libraries/client/admin/topic-setting.ts'
 import { listTopics, readMetadata } from '../../libraries/client/admin/topics.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
-import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
+import type { BatchReader } from '../../libraries/client/fetched-batches.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
 import { stableEnds } from '../client/open-transactions.ts'
 import { EXIT } from '../client/session.ts'
@@ -231,7 +231,7 @@ export class Query {
   async #usualFields(topic: string, ends: Offsets): Promise<ReadonlyMap<string, ValueType>> {
     const decoder = await this.#options.decoderOf(topic, this.#usage)
     const positions = new Map(await sampleStarts(this.#cluster, topic, ends))
-    const append = async (records: Iterable<ConsumedRecord>) => {
+    const append = async (records: Iterable<BatchReader>) => {
       for (const record of records) await decoder.decode(record)
     }
     await readTopic(this.#cluster, { topic, positions, append }, ends, ALL_TIME)

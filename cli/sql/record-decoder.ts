@@ -6,9 +6,9 @@ import { messageOf } from '../../base/errors.ts'
 import { JsonProjection } from '../../base/json-projection.ts'
 import { TextBytes } from '../../base/text-bytes.ts'
 import { counted } from '../../base/units.ts'
-import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
+import type { BatchReader, ConsumedRecord } from '../../libraries/client/fetched-batches.ts'
 import type { ParsedSchema } from '../../libraries/schemas/formats.ts'
-import { type Part, unframe } from '../../libraries/schemas/framing.ts'
+import { type Part, schemaKeyAt, unframe } from '../../libraries/schemas/framing.ts'
 import {
   isObject,
   type JsonObject,
@@ -88,7 +88,15 @@ export class RecordDecoder {
   }
 
   /** Returns a promise only if the registry is needed. It rejects with UserError. */
-  decode(record: ConsumedRecord): Row | Promise<Row> {
+  decode(reader: BatchReader): Row | Promise<Row> {
+    if (this.#needsOnlyFields(reader)) {
+      const { bytes, valueStart, valueLength } = reader
+      const fields = this.#project(bytes, valueStart, valueStart + valueLength, reader)
+      if (fields !== undefined) return { key: null, value: '', fields, isTyped: false }
+      // A second projection would not report the new names again.
+      this.#unprojected = 1
+    }
+    const record = reader.record()
     const key = record.key && this.#sources?.key.find(record.key, record.headers)
     const value = record.value && this.#sources?.value.find(record.value, record.headers)
     if (!(key instanceof Promise || value instanceof Promise)) return this.#row(record, key, value)
@@ -169,6 +177,12 @@ export class RecordDecoder {
     ]
   }
 
+  /** Whether a record can be projected in place. No JSON object starts like a schema's ID. */
+  #needsOnlyFields({ bytes, cursor, keyStart, keyLength, valueLength }: BatchReader): boolean {
+    if (this.needsKey || this.#needsValue || this.#unprojected > 0 || valueLength <= 0) return false
+    return cursor.headerCount === 0 && schemaKeyAt(bytes, keyStart, keyLength) === undefined
+  }
+
   /** Resolves to undefined if the records have to be read without the registry from now on. */
   async #fromRegistry<T>(request: Promise<T>): Promise<T | undefined> {
     const { isRequired } = this.#sources!
@@ -189,7 +203,7 @@ export class RecordDecoder {
       key = decodedKey ? textOfData(decodedKey.data) : record.key && textOf(record.key)
     if (record.value === null) return { key, value: null, fields: null, isTyped: false }
     if (!found && !this.#needsValue && --this.#unprojected < 0) {
-      const fields = this.#project(record.value, record)
+      const fields = this.#project(record.value, 0, record.value.length, record)
       if (fields !== undefined) return { key, value: '', fields, isTyped: false }
     }
     const isFramed = !this.#sources && unframe(record.value, 'value', record.headers)
@@ -204,16 +218,16 @@ export class RecordDecoder {
   }
 
   /** Returns undefined if the value must be parsed whole, which also learns any new names. */
-  #project(value: Buffer, place: Place): Row['fields'] | undefined {
+  #project(bytes: Buffer, start: number, end: number, place: Place): Row['fields'] | undefined {
     const projection = this.#projection
-    if (!projection.read(value) || projection.hasNewName) return undefined
+    if (!projection.read(bytes, start, end) || projection.hasNewName) return undefined
     if (projection.isPlain) {
       this.#shape.addProjected(projection)
       return projection
     }
     projection.writeTo(this.#projected)
     const json = this.#projected.take()
-    if (2 * json.length > value.length) this.#unprojected = UNPROJECTED_RECORDS
+    if (2 * json.length > end - start) this.#unprojected = UNPROJECTED_RECORDS
     return this.infer(json.toString(), place)
   }
 

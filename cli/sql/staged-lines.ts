@@ -1,6 +1,7 @@
 /** The format of the temporary files, which have a line of cells for each record. */
 import type { TextBytes } from '../../base/text-bytes.ts'
-import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
+import type { RecordHeader } from '../../base/wire/batch/records.ts'
+import type { BatchReader } from '../../libraries/client/fetched-batches.ts'
 import { type Row, textOf } from './record-decoder.ts'
 
 export const SEPARATOR = '\x1f'
@@ -25,7 +26,7 @@ export const FIELDS = `CASE WHEN f = '${SAME_AS_VALUE}' THEN ${textIn('v')} ELSE
 /** The headers are left out unless the query needs them. */
 export function stageLine(
   out: TextBytes,
-  record: ConsumedRecord,
+  record: BatchReader,
   row: Row,
   hasHeaders: boolean,
 ): void {
@@ -34,8 +35,8 @@ export function stageLine(
   stageInteger(out, record.offset)
   stageInteger(out, record.timestampMs)
   // A binary key must differ from the text that spells it.
-  stageText(out, key, key?.includes('\\x') && key !== record.key!.toString())
-  stageText(out, record.headers.length === 0 || !hasHeaders ? null : jsonOfHeaders(record))
+  stageText(out, key, key?.includes('\\x') && key !== record.record().key!.toString())
+  stageText(out, hasHeaders && record.cursor.headerCount > 0 ? jsonOf(record.headers()) : null)
   stageText(out, value)
   if (fields !== null && fields === value) out.text(SAME_AS_VALUE + SEPARATOR)
   else if (fields === null || typeof fields === 'string') stageText(out, fields)
@@ -59,5 +60,5 @@ function stageText(out: TextBytes, text: string | null, isBinary = false): void 
   out.byte(SEPARATOR_BYTE)
 }
 
-const jsonOfHeaders = ({ headers }: ConsumedRecord): string =>
+const jsonOf = (headers: readonly RecordHeader[]): string =>
   JSON.stringify(Object.fromEntries(headers.map(({ key, value }) => [key, value && textOf(value)])))

@@ -8,11 +8,7 @@ import { counted } from '../../base/units.ts'
 import { lookUpOffsets } from '../../libraries/client/admin/offset-lookup.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
-import {
-  BatchReader,
-  type ConsumedRecord,
-  type FetchedBatches,
-} from '../../libraries/client/fetched-batches.ts'
+import { BatchReader, type FetchedBatches } from '../../libraries/client/fetched-batches.ts'
 import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { isWithin, type TimeRange } from '../client/time-range.ts'
 import type { TopicTable } from './topic-table.ts'
@@ -70,16 +66,16 @@ export async function readTopic(
   }
 }
 
-/** Decodes one record at a time, so that each is garbage before the next collection. */
+/** Yields a reader that is on each record in turn, so that a record needs no object. */
 function* recordsIn(
   fetched: readonly FetchedBatches[],
   ends: Offsets,
   range: TimeRange,
-): Generator<ConsumedRecord> {
+): Generator<BatchReader> {
   for (const batches of fetched) {
     const reader = new BatchReader(batches)
     const end = ends.get(batches.partition)!
-    while (reader.next() && reader.offset < end) if (isWithin(range, reader)) yield reader.record()
+    while (reader.next() && reader.offset < end) if (isWithin(range, reader)) yield reader
     trackAllocation(batches.end - batches.start)
   }
 }

@@ -5,7 +5,8 @@ import { join } from 'node:path'
 import { type DuckDBConnection, DuckDBInstance } from '@duckdb/node-api'
 import { SimRandom } from '../../base/sim/random.ts'
 import { SEED, shortOrLong } from '../../base/testing/test-run.ts'
-import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
+import { encodeBatch } from '../../base/wire/batch/records.ts'
+import { BatchReader } from '../../libraries/client/fetched-batches.ts'
 import { ALL_TIME, isWithin, type TimeRange } from '../client/time-range.ts'
 import { memoryLimitMb } from './duckdb.ts'
 import { FieldUsage } from './field-usage.ts'
@@ -40,10 +41,13 @@ describe('cli/sql/topic-table', () => {
     )
     return new TopicTable({ topic: 't', prefix, decoder, isLatest: false, allowsInvalid })
   }
-  function recordAt(offset: number, text: string | null): ConsumedRecord {
-    const place = { topic: 't', partition: 0, offset, timestampMs: offset }
+  function recordAt(offset: number, text: Buffer | string | null): BatchReader {
     const value = text === null ? null : Buffer.from(text)
-    return { ...place, key: null, value, headers: [] } as unknown as ConsumedRecord
+    const source = encodeBatch([{ timestampMs: offset, key: null, value }], { baseOffset: offset })
+    const place = { topic: 't', partition: 0, fromOffset: offset }
+    const reader = new BatchReader({ ...place, source, start: 0, end: source.length })
+    reader.next()
+    return reader
   }
   async function resultOf(table: TopicTable, range: TimeRange, sql: string) {
     await table.define(connection, range)
@@ -246,7 +250,7 @@ describe('cli/sql/topic-table', () => {
 
   it('names invalid UTF-8 as the reason why a record has no fields', async () => {
     const table = await newTable('select n from t', false)
-    const invalid = { ...recordAt(1, ''), value: Buffer.from('{"n":"\xff"}', 'latin1') }
+    const invalid = recordAt(1, Buffer.from('{"n":"\xff"}', 'latin1'))
     await table.append([recordAt(0, '{"n":"a"}'), invalid])
     await assert.rejects(table.define(connection, ALL_TIME), /UTF-8/)
   })
@@ -277,7 +281,7 @@ describe('cli/sql/topic-table', () => {
     const kinds = ['7', '"x"', 'true', '[1]', '["x"]', '{"a":1}', '{"a":"x"}']
     for (const lead of [0, 2]) {
       const watched = await newTable()
-      const records: ConsumedRecord[] = []
+      const records: BatchReader[] = []
       for (let round = 1; round <= 8; round++) {
         const [usual, odd] = [random.pick(kinds), random.pick(kinds)]
         const last = random.pick([`{"n":${usual}}`, `{"n":${odd}}`, 'no JSON', null])

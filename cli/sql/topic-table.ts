@@ -7,7 +7,7 @@ import { appendFileSync, rmSync } from 'node:fs'
 import type { DuckDBConnection } from '@duckdb/node-api'
 import { UserError } from '../../base/errors.ts'
 import { TextBytes } from '../../base/text-bytes.ts'
-import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
+import type { BatchReader } from '../../libraries/client/fetched-batches.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
 import { ALL_TIME, type TimeRange } from '../client/time-range.ts'
 import { ColumnTypes } from './column-types.ts'
@@ -77,7 +77,7 @@ export class TopicTable {
     this.#write(Number.NEGATIVE_INFINITY)
   }
 
-  async append(records: Iterable<ConsumedRecord>): Promise<void> {
+  async append(records: Iterable<BatchReader>): Promise<void> {
     const staged = this.#staged
     const hasHeaders = this.decoder.usage.needs('_headers')
     let newestMs = Number.NEGATIVE_INFINITY

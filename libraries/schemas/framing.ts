@@ -41,8 +41,13 @@ export const frameBytesOf = (key: SchemaKey): number =>
   typeof key === 'number' ? ID_FRAME_BYTES : GUID_FRAME_BYTES
 
 /** Returns the header that names the schema. The last one takes precedence. */
-export const schemaHeaderIn = (part: Part, headers: readonly Header[]): Buffer | undefined =>
-  headers.findLast(({ key }) => key === HEADER_NAMES[part])?.value ?? undefined
+export function schemaHeaderIn(part: Part, headers: readonly Header[]): Buffer | undefined {
+  // This runs for every record, and V8 does not inline `findLast`.
+  for (let at = headers.length - 1; at >= 0; at--) {
+    if (headers[at]!.key === HEADER_NAMES[part]) return headers[at]!.value ?? undefined
+  }
+  return undefined
+}
 
 /** Returns undefined if the data names no schema. */
 export function unframe(bytes: Buffer, part: Part, headers: readonly Header[]): Framed | undefined {
