@@ -157,18 +157,22 @@ export function textToEncode<T>(codec: Codec<T>, value: T): string | undefined {
 export function encodeText<T>(codec: Codec<T>, value: T): string {
   const text = textToEncode(codec, value)
   if (text === undefined) return textOf(codec.encode(value))
-  return NOT_ASCII.test(text) ? textOf(Buffer.from(text)) : text
+  return isAscii(text) ? text : textOf(Buffer.from(text))
 }
 
 /** The inverse of `encodeText`. Throws like `decode`. */
 export function decodeText<T>(codec: Codec<T>, text: string): T {
   const form = readFormOf(codec.decode)
-  if ((form !== undefined || codec.decode === decodeString) && !NOT_ASCII.test(text))
+  if ((form !== undefined || codec.decode === decodeString) && isAscii(text))
     return (form ? parseExactJson(text, form) : text) as T
   return codec.decode(bytesOf(text))
 }
 
 const NOT_ASCII = /[\u0080-\uffff]/
+/** Above this length, a call into Node.js is faster than the pattern. */
+const MATCHED_LENGTH_MAX = 64
+const isAscii = (text: string): boolean =>
+  text.length > MATCHED_LENGTH_MAX ? Buffer.byteLength(text) === text.length : !NOT_ASCII.test(text)
 const decodeString = (bytes: Buffer): string => UTF8.decode(bytes)
 const encodeString = (text: string): Buffer => Buffer.from(checkedString(text))
 const encodeJson = (value: unknown): Buffer => Buffer.from(printExactJson(value, VALUE))
