@@ -5,8 +5,7 @@
 
 import { inTime } from '../../base/clock.ts'
 import type { Codec } from '../../base/wire/batch/compression.ts'
-import type { NewValue } from '../../base/wire/batch/new-value.ts'
-import { encodeBatch, type NewRecord } from '../../base/wire/batch/records.ts'
+import { encodeBatch } from '../../base/wire/batch/records.ts'
 import {
   MESSAGE_TOO_LARGE,
   NOT_LEADER_OR_FOLLOWER,
@@ -146,18 +145,24 @@ export class BatchWriter {
   }
 
   async #write(batch: OutgoingBatch, write: Write): Promise<number> {
-    const { topic, partition, deadlineMs } = batch
+    const { topic, partition, records, deadlineMs } = batch
     const { acks, compression = 'none', transaction } = this.#options
-    const records = completed(batch.records, this.#cluster.clock.nowMs())
+    const timestampMs = this.#cluster.clock.nowMs()
     const onRetry = (error: unknown) => {
       write.failure = error
       this.#cluster.onWriteRetried()
     }
-    const send = (producer: typeof NOT_IDEMPOTENT) => {
+    const send = async (producer: typeof NOT_IDEMPOTENT) => {
       const isTransactional = transaction !== undefined
-      const bytes = encodeBatch(records, { compression, isTransactional, ...producer })
+      const bytes = encodeBatch(records, { compression, isTransactional, timestampMs, ...producer })
       write.sizeBytes = bytes.length
-      return persist(this.#cluster, deadlineMs, () => this.#attempt(batch, write, bytes), onRetry)
+      const attempt = () => this.#attempt(batch, write, bytes)
+      const offset = await persist(this.#cluster, deadlineMs, attempt, onRetry)
+      // Large buffers cause full garbage collections, even after `freeBuffer`, unless they are
+      // freed immediately. After a failure, a request that is held back may still need the bytes.
+      const buffer = bytes.buffer as ArrayBuffer
+      if (write.failure === undefined && bytes.length === buffer.byteLength) buffer.transfer(0)
+      return offset
     }
     if (acks === 1) return send(NOT_IDEMPOTENT)
     const name = `${topic}/${partition}`
@@ -250,15 +255,4 @@ export class BatchWriter {
     const { producerId, producerEpoch } = response
     return { producerId, producerEpoch, sequences: new Map() }
   }
-}
-
-/** Fills in default keys and timestamps. Returns the same array if none are missing. */
-function completed(records: readonly OutgoingRecord[], nowMs: number) {
-  const isWhole = ({ key, timestampMs }: OutgoingRecord) => {
-    return key !== undefined && timestampMs !== undefined
-  }
-  if (records.every(isWhole)) return records as readonly NewRecord<NewValue>[]
-  return records.map(({ key = null, timestampMs = nowMs, value, headers }) => {
-    return { key, value, headers, timestampMs }
-  })
 }

@@ -1,7 +1,7 @@
-/** Sends the batches that become ready in one turn of the event loop in one request per broker. */
+/** Sends the small batches of one turn of the event loop in one request per broker. */
 
-import { nextTurn } from '../../base/slices.ts'
 import { produce } from '../../base/wire/messages/00-produce.ts'
+import { queueJobs } from '../../base/wire/messages/1000-queue-jobs.ts'
 import { type Infer, ZERO_UUID } from '../../base/wire/schema.ts'
 import type { Cluster } from './cluster.ts'
 import { ClientError } from './errors.ts'
@@ -31,6 +31,8 @@ export interface ProduceSettings {
 interface Request {
   readonly batches: EncodedBatch[]
   sizeBytes: number
+  /** Sends the request before the end of the turn. */
+  readonly start: () => void
   /** Keyed by `topic/partition`, with the topic's name or ID. */
   readonly results: Promise<ReadonlyMap<string, ProduceResult>>
 }
@@ -44,12 +46,16 @@ const BY_ID = 13
 const TRANSACTIONAL_VERSION = 11
 /** The Java client's default `max.request.size`, which every broker is configured to accept. */
 const REQUEST_BYTES = 1024 * 1024
+/** A request of this size starts immediately, so that the broker works during further encoding. */
+const START_BYTES = 64 * 1024
 
 export class ProduceRequests {
   readonly #cluster: Cluster
   readonly #settings: ProduceSettings
   /** The request that is still collecting batches, by node ID. */
   readonly #open = new Map<number, Request>()
+  /** Apache Kafka starts a request only after it has responded to the previous one. */
+  #isPipelined = false
 
   constructor(cluster: Cluster, settings: ProduceSettings) {
     this.#cluster = cluster
@@ -67,6 +73,7 @@ export class ProduceRequests {
     }
     request.batches.push(batch)
     request.sizeBytes += batch.records.length
+    if (this.#isPipelined && request.sizeBytes >= START_BYTES) request.start()
     const name = `${batch.topic}/${batch.partition}`
     const results = await request.results
     const result = results.get(`${batch.topicId}/${batch.partition}`) ?? results.get(name)
@@ -76,11 +83,14 @@ export class ProduceRequests {
 
   #begin(leaderId: number): Request {
     const batches: EncodedBatch[] = []
-    const results = nextTurn(this.#cluster.clock).then(() => {
-      if (this.#open.get(leaderId)?.batches === batches) this.#open.delete(leaderId)
-      return this.#exchange(leaderId, batches)
-    })
-    const request = { batches, sizeBytes: 0, results }
+    const { promise, resolve } = Promise.withResolvers<void>()
+    const start = () => {
+      if (this.#open.get(leaderId) === request) this.#open.delete(leaderId)
+      resolve()
+    }
+    this.#cluster.clock.soon(start)
+    const results = promise.then(() => this.#exchange(leaderId, batches))
+    const request = { batches, sizeBytes: 0, start, results }
     this.#open.set(leaderId, request)
     return request
   }
@@ -90,6 +100,7 @@ export class ProduceRequests {
     batches: readonly EncodedBatch[],
   ): Promise<Map<string, ProduceResult>> {
     const connection = await this.#cluster.leaderNode(leaderId, batches)
+    this.#isPipelined = connection.knows(queueJobs.key)
     const { timeoutMs } = this.#cluster.options
     const plain = batches.some(({ topicId }) => topicId === ZERO_UUID) ? BY_NAME : BY_ID
     const newest = this.#settings.transactionalId === null ? plain : TRANSACTIONAL_VERSION

@@ -89,7 +89,14 @@ export interface NewRecord<Value extends NewValue = Uint8Array> {
     | undefined
 }
 
+/** A missing key is null, and a missing timestamp is that of the options. */
+type PartialRecord = Omit<NewRecord<NewValue>, 'key' | 'timestampMs'> & {
+  readonly key?: Uint8Array | null
+  readonly timestampMs?: number | undefined
+}
+
 export interface BatchOptions {
+  readonly timestampMs?: number
   readonly baseOffset?: number
   readonly leaderEpoch?: number
   readonly compression?: Codec
@@ -122,16 +129,13 @@ export interface BatchHeader {
 }
 
 /** Encodes a batch of at least one record, with consecutive offsets from `baseOffset`. */
-export function encodeBatch(
-  records: readonly NewRecord<NewValue>[],
-  options: BatchOptions = {},
-): Buffer {
+export function encodeBatch(records: readonly PartialRecord[], options: BatchOptions = {}): Buffer {
   assert(records.length > 0, 'a batch has records')
-  const first = records[0]!
-  const baseTimestamp = first.timestampMs
+  const defaultMs = options.timestampMs ?? NO_TIMESTAMP
+  const baseTimestamp = records[0]!.timestampMs ?? defaultMs
   assert(Number.isSafeInteger(baseTimestamp), 'a timestamp is a safe integer')
   const compression = options.compression ?? 'none'
-  let batch = encodeRecords(records, baseTimestamp)
+  let batch = encodeRecords(records, baseTimestamp, defaultMs)
   if (compression !== 'none') {
     const stored = compress(compression, batch.subarray(RECORDS_AT))
     batch = Buffer.allocUnsafe(RECORDS_AT + stored.length)
@@ -139,7 +143,8 @@ export function encodeBatch(
   }
   const appendTime = options.logAppendTimeMs
   let maxTimestamp = NO_TIMESTAMP
-  for (const record of records) maxTimestamp = Math.max(maxTimestamp, record.timestampMs)
+  for (const { timestampMs = defaultMs } of records)
+    maxTimestamp = Math.max(maxTimestamp, timestampMs)
   writeInt64(batch, BASE_OFFSET_AT, options.baseOffset ?? 0)
   writeInt32(batch, BATCH_LENGTH_AT, batch.length - LOG_OVERHEAD_BYTES)
   writeInt32(batch, LEADER_EPOCH_AT, options.leaderEpoch ?? -1)
@@ -164,21 +169,25 @@ export function encodeBatch(
 }
 
 /** Leaves space for the batch header in front, so that uncompressed records are copied once. */
-function encodeRecords(records: readonly NewRecord<NewValue>[], baseTimestamp: number): Buffer {
+function encodeRecords(records: readonly PartialRecord[], baseMs: number, defaultMs: number) {
   const bodyBytes: number[] = []
   let total = RECORDS_AT
   for (const record of records) {
-    const bytes = recordBodyBytes(record, bodyBytes.length, baseTimestamp)
+    const bytes = recordBodyBytes(
+      record,
+      bodyBytes.length,
+      (record.timestampMs ?? defaultMs) - baseMs,
+    )
     bodyBytes.push(bytes)
     total += varintBytes(bytes) + bytes
   }
   const target = Buffer.allocUnsafe(total)
   let at = RECORDS_AT
   for (let index = 0; index < bodyBytes.length; index++) {
-    const { timestampMs, key, value, headers = NO_HEADERS } = records[index]!
+    const { timestampMs = defaultMs, key = null, value, headers = NO_HEADERS } = records[index]!
     at = writeVarint(target, at, bodyBytes[index]!)
     target[at++] = 0 // attributes: none are defined
-    at = writeVarint(target, at, timestampMs - baseTimestamp)
+    at = writeVarint(target, at, timestampMs - baseMs)
     at = writeVarint(target, at, index)
     at = writeBytes(target, at, key)
     at = writeValue(target, at, value)
@@ -192,18 +201,11 @@ function encodeRecords(records: readonly NewRecord<NewValue>[], baseTimestamp: n
   return target
 }
 
-function recordBodyBytes(
-  record: NewRecord<NewValue>,
-  index: number,
-  baseTimestamp: number,
-): number {
-  assert(
-    Number.isSafeInteger(record.timestampMs - baseTimestamp),
-    'the timestamp delta is a safe integer',
-  )
+function recordBodyBytes(record: PartialRecord, index: number, deltaMs: number): number {
+  assert(Number.isSafeInteger(deltaMs), 'the timestamp delta is a safe integer')
   const headers = record.headers ?? NO_HEADERS
-  let bytes = 1 + varintBytes(record.timestampMs - baseTimestamp) + varintBytes(index)
-  bytes += sizedBytes(record.key) + sizedBytes(record.value) + varintBytes(headers.length)
+  let bytes = 1 + varintBytes(deltaMs) + varintBytes(index)
+  bytes += sizedBytes(record.key ?? null) + sizedBytes(record.value) + varintBytes(headers.length)
   for (const { key, value } of headers) {
     const keyBytes = isShortAscii(key) ? key.length : Buffer.byteLength(key)
     bytes += varintBytes(keyBytes) + keyBytes + sizedBytes(value)
@@ -240,10 +242,11 @@ function writeValue(target: Buffer, at: number, value: NewValue | null): number 
 
 function writeBytes(target: Buffer, at: number, value: Uint8Array | null): number {
   if (value === null) return writeVarint(target, at, -1)
-  const start = writeVarint(target, at, value.length)
-  if (value.length > COPIED_BY_HAND_MAX) target.set(value, start)
-  else for (let i = 0; i < value.length; i++) target[start + i] = value[i]!
-  return start + value.length
+  const { length } = value
+  const start = writeVarint(target, at, length)
+  if (length > COPIED_BY_HAND_MAX) target.set(value, start)
+  else for (let i = 0; i < length; i++) target[start + i] = value[i]!
+  return start + length
 }
 
 /** Decodes the batch header at `position` without validating it. 61 bytes must be available. */
