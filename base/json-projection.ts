@@ -48,13 +48,16 @@ export class JsonProjection {
   #json: Buffer = Buffer.alloc(0)
   #end = 0
   readonly #isNeeded: (name: string) => boolean
+  readonly #countMax: number
   readonly #known = new Map<string, Name>()
   #last: Name | undefined
   /** The value that was skipped last: 0 for a number, and undefined if it needs a parser. */
   #value: unknown
   #isAscii = true
 
-  constructor(isNeeded: (name: string) => boolean) {
+  /** Reading ends after `countMax` needed members. Pass it only if the JSON is always valid. */
+  constructor(isNeeded: (name: string) => boolean, countMax = -1) {
+    this.#countMax = countMax
     this.#isNeeded = isNeeded
   }
 
@@ -132,6 +135,7 @@ export class JsonProjection {
           ? this.#afterMember(json, at, depth)
           : this.#afterValue(json, at, depth)
       if (at >= this.#end) break
+      if (this.count === this.#countMax) return this.#end
       at = afterSpace(json, at)
       if (json[at] !== 0x2c /* , */) return json[at] === closer ? at + 1 : INVALID
       at = afterSpace(json, at + 1)

@@ -53,7 +53,9 @@ describe('cli/records/csv-lines', () => {
 
   it('reads the same rows whatever the delimiter, quoting, line ends and encoding', () => {
     const form = fc.record({
-      notes: fc.array(fc.string({ unit: fc.constantFrom(...'0a ,;\t|"\nž😀') }), { minLength: 1 }),
+      notes: fc.array(fc.string({ unit: fc.constantFrom(...'0a ,;\t|"\\\nž😀') }), {
+        minLength: 1,
+      }),
       delimiter: fc.constantFrom(',', ';', '\t', '|'),
       end: fc.constantFrom('\n', '\r\n', '\r'),
       encoding: fc.constantFrom(undefined, 'utf8', 'utf16le'),
@@ -112,6 +114,14 @@ describe('cli/records/csv-lines', () => {
     }
     const endless = await read(`a,b\n1,"${'x\n'.repeat(9e6)}`, {}, 1e6)
     assert.match(endless.problem, /^line 2: .*more than 16777216/)
+  })
+
+  it('reads long cells, and trims white space outside ASCII', async () => {
+    for (const length of [30, 31, 32, 33, 64, 5000]) {
+      const b = `${'é'.repeat(length / 2)}${'x'.repeat(length % 2)}"\\`.repeat(3)
+      const file = `a, b\n\u00a0à\u3000, "${b.replaceAll('"', '""')}"\n`
+      assert.deepEqual(await read(file), { rows: [JSON.stringify({ a: 'à', b })], problem: '' })
+    }
   })
 
   it('does not guess the delimiter or the header', async () => {

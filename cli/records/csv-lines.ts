@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { UserError } from '../../base/errors.ts'
 import { TextBytes } from '../../base/text-bytes.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
-import { RowSplitter, type Rows } from './csv-rows.ts'
+import { type Row, RowSplitter } from './csv-rows.ts'
 import { decoded, type LineOptions, type Lines } from './input-lines.ts'
 import { jsonOfText } from './record-fields.ts'
 
@@ -51,8 +51,6 @@ const DATE_WORDS = new RegExp(
 /** A title or a comment that is taken for the header shows within this many lines. */
 const TRIAL_LINES = 100
 const IDLE_MS = 1000
-/** Up to this length, a loop writes a cell faster than `JSON.stringify`. */
-const LOOP_LENGTH_MAX = 64
 
 /**
  * Works like `linesOf`. A line on which no row of data begins is blank, so that lines keep their
@@ -71,8 +69,7 @@ export async function* csvLinesOf(
       if (converter.isOnTrial && (await isIdle(next))) yield converter.take()
       const { value } = await next
       if (value === undefined) break
-      for (const cells of value.rows) converter.add(cells)
-      if (value.problem !== undefined) throw new UserError(value.problem)
+      for (const row of value) converter.add(row)
       if (!converter.isOnTrial) yield converter.take()
     }
     converter.end()
@@ -105,14 +102,19 @@ class RowConverter {
     if (options.columns !== undefined && !options.headerRow) this.#names = this.#namesOf([])
   }
 
-  add(cells: readonly string[]): void {
+  add(row: Row): void {
     const names = this.#names
-    const isEmpty = cells.every(isBlank) || (!this.#writeRow && HINT.test(cells.join(',')))
+    const first = row.cell(0).trim()
+    const isEmpty =
+      (first === '' && row.cells().every(isBlank)) ||
+      (!this.#writeRow && HINT.test(row.cells().join()))
     let lineCount = 1
     if (!isEmpty && names !== undefined) {
-      this.#writeRow ??= jsonWriter(names, cells, this.#options)
-      lineCount += this.#writeRow(this.#out, cells)
+      this.#writeRow ??= jsonWriter(names, row.cells(), this.#options)
+      checkRow(names, row, first, this.#options)
+      lineCount += this.#writeRow(this.#out, row)
     } else {
+      const cells = row.cells()
       if (!isEmpty) this.#names = this.#namesOf(cells)
       lineCount += lineEndsIn(cells.join())
     }
@@ -173,19 +175,19 @@ function isIdle(next: Promise<unknown>): Promise<boolean> {
   return Promise.race([next.then(isSettled, isSettled), sleep(IDLE_MS, true, { ref: false })])
 }
 
-/** Yields the rows that each chunk completes, and any problem that follows them. */
+/** Yields the rows that each chunk completes. They must be read before the next chunk. */
 async function* rowsOf(
   head: Buffer,
   chunks: AsyncIterator<Buffer>,
   header: string,
   given: string | undefined,
-): AsyncGenerator<Rows, undefined> {
+): AsyncGenerator<Iterable<Row>, undefined> {
   const delimiter = given?.replace('\\t', '\t') ?? delimiterIn(header)
   // The header shows whether spaces after a delimiter are layout.
   const trims = delimiter !== '\t' && withoutQuoted(header).includes(`${delimiter} `)
   const splitter = new RowSplitter(delimiter, trims)
   for (let chunk: Buffer | undefined = head; chunk; chunk = (await chunks.next()).value)
-    yield splitter.add(chunk.toString())
+    yield splitter.add(chunk)
   yield splitter.end()
 }
 
@@ -245,15 +247,14 @@ function jsonWriter(names: readonly string[], first: readonly string[], options:
       : { label: Buffer.from(`${JSON.stringify(name)}:`), type: fields?.get(name) },
   )
   const firstColumn = isNumbered && fields?.has(ROW_NUMBERS) === false ? 1 : 0
-  return (out: TextBytes, cells: readonly string[]): number => {
-    checkRow(names, cells, options)
+  return (out: TextBytes, row: Row): number => {
     out.byte(0x7b /* { */)
     const start = out.sizeBytes
     let lineEnds = 0
-    for (let at = 0; at < cells.length; at++) {
-      const cell = cells[at]!
+    for (let at = 0; at < row.length; at++) {
       const column = columns[at]
       if (column === undefined || at < firstColumn) {
+        const cell = row.cell(at)
         if (at >= firstColumn && !isBlank(cell)) throw unnamed(at, options)
         lineEnds += lineEndsIn(cell)
         continue
@@ -261,8 +262,9 @@ function jsonWriter(names: readonly string[], first: readonly string[], options:
       const memberStart = out.sizeBytes
       if (memberStart > start) out.byte(0x2c /* , */)
       out.bytes(column.label)
-      if (column.type === undefined && cell !== options.nullMarker && writeShort(out, cell))
-        continue
+      const isNull = options.nullMarker !== undefined && row.cell(at) === options.nullMarker
+      if (column.type === undefined && !isNull && writeString(out, row, at)) continue
+      const cell = row.cell(at)
       const text = cell.includes('\r') ? cell.replace(LINE_END, '\n') : cell
       if (text.includes('\n')) lineEnds += lineEndsIn(text)
       const json = text === options.nullMarker ? 'null' : jsonOfText(text, column.type)
@@ -274,16 +276,22 @@ function jsonWriter(names: readonly string[], first: readonly string[], options:
   }
 }
 
-/** Writes a JSON string, and returns true, if the text is short ASCII that needs no escapes. */
-function writeShort(out: TextBytes, text: string): boolean {
-  if (text.length > LOOP_LENGTH_MAX) return false
-  const bytes = out.reserve(text.length + 2)
+/** Writes a cell as a JSON string, and returns true, unless it has a control character. */
+function writeString(out: TextBytes, row: Row, cell: number): boolean {
+  const source = row.bytes
+  const end = row.ends[cell]!
+  let at = row.starts[cell]!
+  const bytes = out.reserve(2 * (end - at) + 2)
   let to = out.sizeBytes
   bytes[to++] = 0x22 /* " */
-  for (let at = 0; at < text.length; at++) {
-    const code = text.charCodeAt(at)
-    if (code < 0x20 || code >= 0x80 || code === 0x22 /* " */ || code === 0x5c /* \ */) return false
-    bytes[to++] = code
+  while (at < end) {
+    const byte = source[at++]!
+    if (byte < 0x20) return false
+    if (byte === 0x22 /* " */ || byte === 0x5c /* \ */) {
+      bytes[to++] = 0x5c /* \ */
+      if (byte === 0x22 /* " */) at++
+    }
+    bytes[to++] = byte
   }
   bytes[to++] = 0x22 /* " */
   out.sizeBytes = to
@@ -299,17 +307,19 @@ function unnamed(at: number, { columns }: CsvOptions): UserError {
 const misfit = (problem: string) =>
   new UserError(`${problem}; --columns needs one name for each column, separated by commas`)
 
-function checkRow(names: readonly string[], cells: readonly string[], options: CsvOptions): void {
-  if (cells.length < names.length) {
+/** `first` is the first cell, trimmed. */
+function checkRow(names: readonly string[], row: Row, first: string, options: CsvOptions): void {
+  if (row.length < names.length) {
     if (options.columns !== undefined)
-      throw misfit(`the row has only ${cells.length} of ${names.length} columns`)
-    const problem = `the row has only ${cells.length} of the header's ${names.length} columns`
+      throw misfit(`the row has only ${row.length} of ${names.length} columns`)
+    const problem = `the row has only ${row.length} of the header's ${names.length} columns`
     throw new UserError(`${problem}; complete it, or ${ABOVE_HEADER}`)
   }
-  if (names.length === 1 && options.delimiter === undefined && /[;\t|]/.test(cells[0]!)) {
+  if (names.length === 1 && options.delimiter === undefined && /[;\t|]/.test(row.cell(0))) {
     throw new UserError(`the header has one column; ${ABOVE_HEADER}, or pass --delimiter`)
   }
-  if (names.length > 1 && names.every((name, at) => cells[at]!.trim() === name)) {
+  if (names.length === 1 || first !== names[0]) return
+  if (names.every((name, at) => row.cell(at).trim() === name)) {
     throw new UserError('the row repeats the header; remove it, or send each file separately')
   }
 }

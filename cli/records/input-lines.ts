@@ -119,7 +119,7 @@ async function* withWholeHead(input: Chunks): AsyncGenerator<Buffer> {
 function converterOf(charset: string): (chunk?: Buffer) => Iterable<Buffer> {
   // A fatal decoder does not tell where it has failed.
   const [strict, loose] = [new TextDecoder(charset, { fatal: true }), new TextDecoder(charset)]
-  return function* (chunk) {
+  function* convert(chunk?: Buffer) {
     const mode = { stream: chunk !== undefined }
     const text = loose.decode(chunk, mode)
     try {
@@ -130,5 +130,14 @@ function converterOf(charset: string): (chunk?: Buffer) => Iterable<Buffer> {
       throw new UserError(`the input is not valid ${charset}; ${advice}`, 1, { cause })
     }
     yield Buffer.from(text)
+  }
+  if (strict.encoding !== 'utf-8') return convert
+  // Whole lines need only a check. The decoders get the ends, which may split a character.
+  return function* (chunk) {
+    const [start, end] = chunk ? [chunk.indexOf(LF) + 1, chunk.lastIndexOf(LF) + 1] : [0, 0]
+    if (!chunk || start === end || !isUtf8(chunk.subarray(start, end))) return yield* convert(chunk)
+    yield* convert(chunk.subarray(0, start))
+    yield chunk.subarray(start, end)
+    yield* convert(chunk.subarray(end))
   }
 }

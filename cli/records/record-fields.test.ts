@@ -27,4 +27,11 @@ describe('cli/records/record-fields', () => {
       { numRuns: 1000 },
     )
   })
+
+  it('finds both fields of a CSV row, in any order', () => {
+    const value = Buffer.from('{"n":{"id":"x"},"at":"2020-01-02","é":"ü","id":"7","z":""}')
+    const read = fieldReader({ input: 'csv', keyField: 'id', timestampField: 'at' })
+    const { key, timestampMs } = read({ value })
+    assert.deepEqual([String(key), timestampMs], ['7', Date.UTC(2020, 0, 2)])
+  })
 })

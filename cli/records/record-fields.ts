@@ -9,6 +9,7 @@ import { timeCount } from '../../libraries/schemas/times.ts'
 import type { ValueType } from '../../libraries/schemas/value-type.ts'
 
 export interface FieldOptions {
+  readonly input?: string
   readonly keyField?: string
   readonly timestampField?: string
 }
@@ -24,10 +25,15 @@ const NUMERIC_KINDS = /^(int|long|float|double|.*timestamp.*)$/
  * `keyType` is set if the keys have a schema, and must therefore be JSON.
  */
 export function fieldReader(
-  { keyField, timestampField }: FieldOptions,
+  { input, keyField, timestampField }: FieldOptions,
   keyType?: ValueType,
 ): (record: OutgoingRecord) => OutgoingRecord {
-  const projection = new JsonProjection((name) => name === keyField || name === timestampField)
+  const names = new Set([keyField, timestampField].filter((name) => name !== undefined))
+  // The JSON of a CSV row is valid and has no name twice, so the rest of it need not be read.
+  const projection = new JsonProjection(
+    (name) => names.has(name),
+    input === 'csv' ? names.size : -1,
+  )
   const keyOf = (bytes: Buffer) => {
     const json = keyType && jsonOfText(String(bytes), keyType)
     return json === undefined ? bytes : Buffer.from(json)
