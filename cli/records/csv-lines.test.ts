@@ -124,6 +124,14 @@ describe('cli/records/csv-lines', () => {
     }
   })
 
+  it('rejects a file with a NUL below its header', async () => {
+    for (const file of ['a,b\n1,x\0y\n', 'a,b\n1,2\n3,4\0\0']) {
+      const { rows, problem } = await read(file)
+      assert.deepEqual(rows, [])
+      assert.match(problem, /^line 1: the input is not UTF-8 text/)
+    }
+  })
+
   it('does not guess the delimiter or the header', async () => {
     assert.match((await read('a;b,c\n1;2,5')).problem, /^line 1: .*--delimiter/)
     assert.deepEqual((await read('a;b,c\n1;2,5', { delimiter: ';' })).rows, [

@@ -133,9 +133,12 @@ function converterOf(charset: string): (chunk?: Buffer) => Iterable<Buffer> {
   }
   if (strict.encoding !== 'utf-8') return convert
   // Whole lines need only a check. The decoders get the ends, which may split a character.
+  let count = 0
   return function* (chunk) {
-    const [start, end] = chunk ? [chunk.indexOf(LF) + 1, chunk.lastIndexOf(LF) + 1] : [0, 0]
-    if (!chunk || start === end || !isUtf8(chunk.subarray(start, end))) return yield* convert(chunk)
+    // The first chunk stays whole, because the CSV reader judges by it whether the input is text.
+    if (chunk === undefined || count++ === 0) return yield* convert(chunk)
+    const [start, end] = [chunk.indexOf(LF) + 1, chunk.lastIndexOf(LF) + 1]
+    if (start === end || !isUtf8(chunk.subarray(start, end))) return yield* convert(chunk)
     yield* convert(chunk.subarray(0, start))
     yield chunk.subarray(start, end)
     yield* convert(chunk.subarray(end))
