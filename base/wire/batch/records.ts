@@ -173,11 +173,8 @@ function encodeRecords(records: readonly PartialRecord[], baseMs: number, defaul
   const bodyBytes: number[] = []
   let total = RECORDS_AT
   for (const record of records) {
-    const bytes = recordBodyBytes(
-      record,
-      bodyBytes.length,
-      (record.timestampMs ?? defaultMs) - baseMs,
-    )
+    const { timestampMs = defaultMs } = record
+    const bytes = recordBodyBytes(record, bodyBytes.length, timestampMs - baseMs)
     bodyBytes.push(bytes)
     total += varintBytes(bytes) + bytes
   }
