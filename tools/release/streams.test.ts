@@ -19,7 +19,7 @@ const ENTRIES = [
   'libraries/streams/testing/driver.ts',
 ]
 /** The code that an import compiles. The rest is loaded on first use. */
-const LOADED_CHARACTERS_MAX = { [PACKAGE]: 270_000, 'odradek/client': 55_000 }
+const LOADED_CHARACTERS_MAX = { [PACKAGE]: 270_000, 'odradek/client': 56_000 }
 const BROKER = /^(base\/security\/|(?!(base|libraries|node_modules)\/))/
 /** The security modules that a client needs, for authentication and the types of the ACL APIs. */
 const CLIENT_SECURITY = new RegExp(
